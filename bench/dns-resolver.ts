@@ -6,7 +6,7 @@
  */
 import dgram from 'node:dgram'
 import { once } from 'node:events'
-import type { DataPlaneRecord, OverlayEndpoint } from '../src/api/data-plane.ts'
+import type { DataPlaneRecord, OverlayEndpoint } from '../src/api/networks/data-plane.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemRandom } from '../src/lib/random.ts'
 import { SystemClock } from '../src/lib/time/clock.ts'

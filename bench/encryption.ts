@@ -4,7 +4,7 @@
  */
 
 import { must } from '../lab/run.ts'
-import type { EncryptionJson } from '../src/api/cluster-encryption.ts'
+import type { EncryptionJson } from '../src/api/networks/cluster-encryption.ts'
 import { until } from './bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from './measure.ts'
 import { BARE, IPERF_PORT, makePair, NETWORK, named, removePair } from './overlay.ts'

@@ -1,7 +1,7 @@
 // How long the list of problems takes for 3,000 services with 30,000 tasks: node build/bench/problems.js
 
 import type { StoreObject } from '../src/api/objects.ts'
-import { STACK_LABEL } from '../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../src/api/stacks/stack-plan.ts'
 import { atOnce } from '../src/lib/async/slices.ts'
 import { formatTime, SystemClock } from '../src/lib/time/clock.ts'
 import { findProblems } from '../src/manager/problems/find-problems.ts'

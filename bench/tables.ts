@@ -5,7 +5,7 @@
  */
 import { inNetns, netnsPath } from '../lab/network.ts'
 import { must, run as runCommand } from '../lab/run.ts'
-import type { DataPlaneRecord, OverlayEndpoint, OverlayNetwork, Peer } from '../src/api/data-plane.ts'
+import type { DataPlaneRecord, OverlayEndpoint, OverlayNetwork, Peer } from '../src/api/networks/data-plane.ts'
 import { silentLog } from '../src/lib/log.ts'
 import { SystemClock } from '../src/lib/time/clock.ts'
 import { KernelDataPlane } from '../src/overlay/kernel/kernel-data-plane.ts'

@@ -2,7 +2,7 @@
 // possible successor understands it too. A worker tells the leader its own level, and gets only what it understands.
 
 import { CodedError } from '../lib/errors.ts'
-import { FINISH_COMMAND, pinsLevel } from './rollout.ts'
+import { FINISH_COMMAND, pinsLevel } from './cluster/rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 

@@ -1,10 +1,10 @@
 // Facts that follow from a stored object alone, such as whether a task occupies its node.
 
 import { type Cidr, parseCidr } from '../lib/ip/cidr.ts'
-import { isSystemPath } from './bind-sources.ts'
-import { ENCRYPTED_OPTION } from './object-checks.ts'
+import { isSystemPath } from './mounts/bind-sources.ts'
 import type { Network, Service, Task, VirtualIp } from './objects.ts'
 import { isTerminal, isToRun, type PortConfig, type ServiceSpec, TASK_STATES } from './spec.ts'
+import { ENCRYPTED_OPTION } from './validation/object-checks.ts'
 import type { AssignedTask } from './worker-task.ts'
 
 export function portKey(protocol: string, port: number): string {

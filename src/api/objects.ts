@@ -2,19 +2,19 @@
 // requested, and only the API writes it. Managers write all other fields, some of them from workers' reports. Fields that
 // exist only in a message or on a worker do not belong here (worker-task.ts).
 
-import type { StoredRecord } from './audit.ts'
 import type { RepositoryRecord } from './backups/records.ts'
-import type { CloneRecord } from './clones.ts'
-import type { EncryptionStage } from './cluster-encryption.ts'
+import type { StoredRecord } from './cluster/audit.ts'
 import type { JobRuns, ScheduleState } from './cron/records.ts'
-import type { DataPlaneReport } from './data-plane.ts'
 import type { StandsFor, StepJob } from './hooks/step-job.ts'
-import type { HttpRole } from './http/backend-address.ts'
+import type { OneOff, OneOffTask } from './jobs/one-off.ts'
+import type { HttpRole } from './networks/backend-address.ts'
+import type { EncryptionStage } from './networks/cluster-encryption.ts'
+import type { DataPlaneReport } from './networks/data-plane.ts'
+import type { CloneRecord } from './nodes/clones.ts'
 import type { ChannelRecord } from './notify/records.ts'
 import type { OwnRestarts, RestartPhase } from './observe/own-restarts.ts'
 import type { TaskCause } from './observe/task-cause.ts'
 import type { TaskWait } from './observe/task-wait.ts'
-import type { OneOff, OneOffTask } from './one-off.ts'
 import type { StackRecord, UserRecord } from './rbac/records.ts'
 import type { ReleaseRecord, RevisionRecord } from './releases/records.ts'
 import type {

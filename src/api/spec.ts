@@ -2,9 +2,9 @@
 // which every Docker client relies on: durations are in nanoseconds, memory is in bytes, and CPU is in nano-CPUs. Go
 // omits empty fields and sends null for nil; readers treat both as absent.
 
-import type { DiskPressure } from './disk-pressure.ts'
-import type { ComposeWriter, FailingRoute, MemoryShortage } from './node-troubles.ts'
-import type { RemovedVolume } from './removed-volume.ts'
+import type { DiskPressure } from './nodes/disk-pressure.ts'
+import type { ComposeWriter, FailingRoute, MemoryShortage } from './nodes/node-troubles.ts'
+import type { RemovedVolume } from './nodes/removed-volume.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -323,7 +323,7 @@ export interface NodeDescription {
   /** Why the Docker Engine does not answer; undefined if it does. */
   readonly EngineProblem?: string
   /**
-   * What an outage of the engine means for the containers; see api/engine-outage.ts. It is set earlier than `EngineProblem`, even while the
+   * What an outage of the engine means for the containers; see api/observe/engine-outage.ts. It is set earlier than `EngineProblem`, even while the
    * engine only restarts. Older workers never set it.
    */
   readonly EngineOutage?: 'containers-stay' | 'containers-stop' | 'no-containers'

@@ -1,9 +1,9 @@
 // Shell completion. The scripts that `swarmctl completion` prints call `swarmctl __complete WORD…`, which prints
 // possible completions of the last word. The daemon supplies the names of services, nodes and other objects.
 
-import type { NetworkJson, SecretJson, ServiceJson } from '../api/docker-json.ts'
 import type { ReleaseJson } from '../api/releases/json.ts'
-import { STACK_LABEL } from '../api/stack-plan.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../api/responses/docker-json.ts'
+import { STACK_LABEL } from '../api/stacks/stack-plan.ts'
 import type { Command, Context } from './command.ts'
 import { localContexts } from './docker/current-context.ts'
 import { nodeNames } from './docker/names.ts'

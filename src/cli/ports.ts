@@ -1,9 +1,9 @@
 // Parses --publish: "127.0.0.1:8080:80/tcp" or "published=8080,target=80,protocol=tcp,mode=ingress,host-ip=127.0.0.1".
 // Docker's spec has no field for the address, so the address is stored in a label of the service
-// (api/publish-addresses.ts).
+// (api/networks/publish-addresses.ts).
 
 import { LIMITS } from '../api/limits.ts'
-import { addressProblem, isEveryAddress, labelOfPort, portName } from '../api/publish-addresses.ts'
+import { addressProblem, isEveryAddress, labelOfPort, portName } from '../api/networks/publish-addresses.ts'
 import type { Labels, PortConfig } from '../api/spec.ts'
 import { groupBy } from '../lib/collections/group-by.ts'
 import { parseCsvRecord } from '../lib/go-text/csv.ts'

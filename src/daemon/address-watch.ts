@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { ADDRESS_GONE, type DataPlaneProblem } from '../api/data-plane.ts'
+import { ADDRESS_GONE, type DataPlaneProblem } from '../api/networks/data-plane.ts'
 import { withChecksum } from '../lib/encoding/checksum.ts'
 import { errorMessage } from '../lib/errors.ts'
 import { writeFileDurably } from '../lib/files/durable-file.ts'

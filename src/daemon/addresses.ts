@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { type DeviceRoutes, isDeadEnd, routeTargets } from '../api/dead-end-address.ts'
+import { type DeviceRoutes, isDeadEnd, routeTargets } from '../api/networks/dead-end-address.ts'
 import { CodedError } from '../lib/errors.ts'
 import { formatAddress, type IpFamily, parseAddress } from '../lib/ip/cidr.ts'
 

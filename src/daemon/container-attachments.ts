@@ -2,7 +2,7 @@
 // and a lease creates the network on the engine. While the container exists, `tidy` keeps the attachment's DNS names equal to the
 // container's names, and tells the leader whether the container has stopped. When the container is gone, `tidy` releases the attachment.
 
-import type { AttachmentRequest } from '../api/dispatcher.ts'
+import type { AttachmentRequest } from '../api/messages/dispatcher.ts'
 import type { Network, Task } from '../api/objects.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'

@@ -3,8 +3,8 @@
 
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { BackupState } from '../api/backup-archive.ts'
-import type { ManagerAddress } from '../api/manager-address.ts'
+import type { BackupState } from '../api/kinds/backup-archive.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { Scope } from '../lib/async/scope.ts'
 import { CodedError } from '../lib/errors.ts'

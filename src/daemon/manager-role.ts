@@ -3,8 +3,8 @@
 // until the others have a leader, and then joins as a new member.
 
 import { mkdir } from 'node:fs/promises'
-import type { BackupState } from '../api/backup-archive.ts'
-import type { ManagerAddress } from '../api/manager-address.ts'
+import type { BackupState } from '../api/kinds/backup-archive.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { Scope } from '../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'

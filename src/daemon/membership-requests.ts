@@ -1,6 +1,6 @@
 // The requests with which a machine creates, restores or joins a cluster.
 
-import type { BackupState } from '../api/backup-archive.ts'
+import type { BackupState } from '../api/kinds/backup-archive.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 
 interface NodeRequest {

@@ -1,9 +1,9 @@
 // Creates the first manager's identity and membership and the first state of the store, for `swarm init` with or without a backup. Nothing
 // is written to disk or started here.
 
-import type { BackupState } from '../api/backup-archive.ts'
+import type { BackupState } from '../api/kinds/backup-archive.ts'
+import { privateRanges } from '../api/networks/private-ranges.ts'
 import type { Cluster, Network, Node } from '../api/objects.ts'
-import { privateRanges } from '../api/private-ranges.ts'
 import { createKey, createRequest } from '../lib/crypto/x509.ts'
 import type { Random } from '../lib/random.ts'
 import { ingressNetwork } from '../manager/addresses/ingress-network.ts'

@@ -3,7 +3,7 @@
 // connected to the leader.
 
 import type { Duplex } from 'node:stream'
-import type { ManagerAddress } from '../api/manager-address.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import { CodedError } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { Manager } from '../manager/manager.ts'

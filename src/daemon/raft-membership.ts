@@ -2,7 +2,7 @@
 // add it to the group; later it reports a changed address or feature level, or leaves the group. `ConsensusMember` (src/manager) decides
 // when to send these requests.
 
-import type { ManagerAddress } from '../api/manager-address.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { MemberCall, MemberCallRequest } from '../manager/consensus-member.ts'

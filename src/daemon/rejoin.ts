@@ -1,6 +1,6 @@
 // Leads a node back to its cluster when no manager is at an address that the node knows, for example after a restore on another machine.
 
-import type { ManagerAddress } from '../api/manager-address.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import { poll } from '../lib/async/poll.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { PeerClient } from '../lib/net/tls-request.ts'

@@ -1,9 +1,9 @@
 // `/retirement` on the control port: before a worker leaves the cluster, it asks whether services still need the volumes on it. Any manager
 // with a current store can answer, so the worker need not know the leader, and only one manager must be new enough to know the path.
 
-import type { ManagerAddress } from '../api/manager-address.ts'
-import type { BlockerJson } from '../api/retirement.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { TransferJson } from '../api/volumes/json.ts'
+import type { BlockerJson } from '../api/volumes/retirement.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import { type PeerClient, readBody } from '../lib/net/tls-request.ts'
 import type { Clock } from '../lib/time/clock.ts'

@@ -3,7 +3,7 @@
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { BackupState } from '../api/backup-archive.ts'
+import type { BackupState } from '../api/kinds/backup-archive.ts'
 import { Mutex } from '../lib/async/mutex.ts'
 import { unlessAborted } from '../lib/async/scope.ts'
 import { withinTime } from '../lib/async/within-time.ts'

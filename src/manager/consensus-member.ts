@@ -2,7 +2,7 @@
 // leadership, and leaving. After several seconds without a leader, the manager asks the others whether it is still a
 // member. The caller provides the transport: HTTPS in swarmd, the simulated network in the simulator.
 
-import type { ManagerAddress } from '../api/manager-address.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'

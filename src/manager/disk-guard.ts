@@ -1,9 +1,9 @@
 // Protects a manager whose disk is nearly full: it refuses requests that make the store grow, hands leadership to a manager with free
 // space, and lets other managers stand for election first. The leader's own writes, such as task statuses and placements, are not refused.
 
-import { bytesText } from '../api/disk-pressure.ts'
+import { bytesText } from '../api/nodes/disk-pressure.ts'
 import type { Node, Service } from '../api/objects.ts'
-import { specsEqual } from '../api/spec-equality.ts'
+import { specsEqual } from '../api/specs/spec-equality.ts'
 import { managerRefusal } from '../api/validation/refusal.ts'
 import { untilAborted } from '../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'

@@ -1,11 +1,11 @@
 // One manager: a Raft member with its copy of the state and, while it leads, the loops that control the cluster.
 // Storage and connections are passed in, so that the simulator runs the same code.
 
-import type { StreamRequest } from '../api/dispatcher.ts'
 import type { AccessQuery } from '../api/http/access-log.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
-import type { ManagerAddress } from '../api/manager-address.ts'
-import type { ProbeAnswer, ProbeRequest } from '../api/network-check.ts'
+import type { StreamRequest } from '../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../api/networks/manager-address.ts'
+import type { ProbeAnswer, ProbeRequest } from '../api/networks/network-check.ts'
 import type { Task } from '../api/objects.ts'
 import type { SwarmSpec } from '../api/spec.ts'
 import { Scope } from '../lib/async/scope.ts'

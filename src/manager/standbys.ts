@@ -2,7 +2,7 @@
 // and the worker then opens its session on that connection. So workers need not search for the leader, and the leader avoids a TLS
 // handshake with all workers at once.
 
-import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, STANDBY_CALL } from '../api/dispatcher.ts'
+import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, STANDBY_CALL } from '../api/messages/dispatcher.ts'
 import { isFenced } from '../api/object-facts.ts'
 import { encode } from '../lib/encoding/codec.ts'
 import { CodedError } from '../lib/errors.ts'

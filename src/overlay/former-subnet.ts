@@ -1,6 +1,6 @@
 // Tells the operator which containers keep this node's former subnet in use after the cluster's address ranges have changed.
 
-import type { DataPlaneProblem } from '../api/data-plane.ts'
+import type { DataPlaneProblem } from '../api/networks/data-plane.ts'
 import { compareText } from '../lib/text/compare-text.ts'
 import type { EngineView } from './dns/dns-clients.ts'
 import { EGRESS_NETWORK_ID, type LocalAttachment } from './records/desired-state.ts'

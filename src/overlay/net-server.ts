@@ -3,8 +3,8 @@
 
 import { readFile } from 'node:fs/promises'
 import type { Server } from 'node:http'
-import { DEFAULT_DATA_PATH_PORT } from '../api/defaults.ts'
-import type { ProbeRequest } from '../api/network-check.ts'
+import type { ProbeRequest } from '../api/networks/network-check.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../api/validation/defaults.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { Random } from '../lib/random.ts'

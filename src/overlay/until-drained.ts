@@ -1,6 +1,6 @@
 // Decides when a task that is about to stop has finished with its connections, so that the stop cuts off no request.
 
-import { HOLD_MAX_MS } from '../api/data-plane.ts'
+import { HOLD_MAX_MS } from '../api/networks/data-plane.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { DrainOptions } from './control/client.ts'
 import { PausedClients } from './kernel/paused-clients.ts'

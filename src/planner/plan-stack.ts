@@ -2,12 +2,11 @@
 // the objects in its store. If the daemon is a Docker Engine, which cannot plan, swarmctl requests the objects and
 // plans itself.
 
-import { storedServiceSpec } from '../api/defaults.ts'
-import { externalHost } from '../api/external-host.ts'
-import { PROJECT_PATH_LABEL } from '../api/project-files.ts'
+import { externalHost } from '../api/services/external-host.ts'
 import type { ConfigReference, Labels, SecretReference, ServiceSpec } from '../api/spec.ts'
-import { diffSpecs } from '../api/spec-diff.ts'
-import { specsEqual } from '../api/spec-equality.ts'
+import { diffSpecs } from '../api/specs/spec-diff.ts'
+import { specsEqual } from '../api/specs/spec-equality.ts'
+import { PROJECT_PATH_LABEL } from '../api/stacks/project-files.ts'
 import {
   ANY_STACK,
   type BaseObject,
@@ -23,7 +22,8 @@ import {
   type WantedService,
   type WantedStack,
   withSharers,
-} from '../api/stack-plan.ts'
+} from '../api/stacks/stack-plan.ts'
+import { storedServiceSpec } from '../api/validation/defaults.ts'
 import { integerOf } from '../lib/encoding/exact-json.ts'
 import { compareText } from '../lib/text/compare-text.ts'
 

@@ -1,8 +1,8 @@
 // Decides whether another container of the node is a server on a database's directory.
 
-import { isWithin } from '../api/bind-sources.ts'
 import { databaseLabel } from '../api/database/role.ts'
 import { isTwin, type Program } from '../api/database/twin.ts'
+import { isWithin } from '../api/mounts/bind-sources.ts'
 import type { Labels } from '../api/spec.ts'
 import type { DataDirectory } from './executor.ts'
 

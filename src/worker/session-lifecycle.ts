@@ -2,7 +2,7 @@
 // it, and keeps the leader's copy of the node's description up to date.
 
 import { LEVELS } from '../api/feature-levels.ts'
-import type { Holdings } from '../api/resumption.ts'
+import type { Holdings } from '../api/messages/resumption.ts'
 import type { Scope } from '../lib/async/scope.ts'
 import type { Log } from '../lib/log.ts'
 import type { AssignmentReceiver } from './assignments/assignment-receiver.ts'

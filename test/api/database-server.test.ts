@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { databaseRole } from '../../src/api/database/role.ts'
-import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import type { ContainerSpec, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { DEPENDS_ON_LABEL } from '../../src/api/stacks/depends-on.ts'
 import { secondWriters } from '../../src/cli/commands/stack/renamed-services.ts'
 
 const PG = '/var/lib/postgresql/data'

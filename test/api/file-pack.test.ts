@@ -1,8 +1,8 @@
 import t from 'tap'
-import { decodePack, encodePack, type PackEntry } from '../../src/api/file-pack.ts'
-import { packedMounts, packedMountsProblem } from '../../src/api/project-files.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
-import { workerNeed } from '../../src/api/worker-needs.ts'
+import { decodePack, encodePack, type PackEntry } from '../../src/api/stacks/file-pack.ts'
+import { packedMounts, packedMountsProblem } from '../../src/api/stacks/project-files.ts'
+import { workerNeed } from '../../src/manager/tasks/worker-needs.ts'
 import { secretsOf } from '../../src/worker/tasks/status-cause.ts'
 import { aTask } from '../support/objects.ts'
 

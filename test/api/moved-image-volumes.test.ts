@@ -1,9 +1,9 @@
 // Which images a node rejects, because they would leave the data of a `VOLUME` behind.
 
 import t from 'tap'
-import { imageVolumeMount } from '../../src/api/image-volumes.ts'
-import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../src/api/moved-image-volumes.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { imageVolumeMount } from '../../src/api/mounts/image-volumes.ts'
+import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../src/api/mounts/moved-image-volumes.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 
 const OF_STACK = { [STACK_LABEL]: 'shop', 'io.swarmctl.image-volumes': 'keep' }
 

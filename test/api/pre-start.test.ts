@@ -1,9 +1,9 @@
 // The label with the steps of `pre_start`, and the container of a step.
 
 import t from 'tap'
-import { powerfulLabel } from '../../src/api/container-labels.ts'
 import { parsePreStart, releaseSteps } from '../../src/api/hooks/pre-start.ts'
 import { stepContainer } from '../../src/api/hooks/step-container.ts'
+import { powerfulLabel } from '../../src/api/services/container-labels.ts'
 import { levelFor, roleFor } from '../../src/api/settings/needs.ts'
 import { settingProblem } from '../../src/api/settings/refusals.ts'
 

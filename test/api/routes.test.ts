@@ -2,11 +2,11 @@
 
 import fc from 'fast-check'
 import t from 'tap'
-import { clusterDirectory } from '../../src/api/http/acme-settings.ts'
 import { labelRoutes } from '../../src/api/http/route-labels.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import { routeFeatures, routeUrl, type ServiceRoutes } from '../../src/api/routes/route.ts'
 import type { Labels } from '../../src/api/spec.ts'
+import { clusterDirectory } from '../../src/manager/http/acme-settings.ts'
 import { traefikRoutes } from '../../src/traefik/traefik-labels.ts'
 import { ANN } from '../support/htpasswd.ts'
 

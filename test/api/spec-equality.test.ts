@@ -1,10 +1,10 @@
 // Which orders in a spec are a difference. The comparison and the list of changes must agree.
 
 import t from 'tap'
-import { containerLabel, sameContainerOptions } from '../../src/api/container-labels.ts'
+import { containerLabel, sameContainerOptions } from '../../src/api/services/container-labels.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { diffSpecs } from '../../src/api/spec-diff.ts'
-import { isSameSpec, specsEqual } from '../../src/api/spec-equality.ts'
+import { diffSpecs } from '../../src/api/specs/spec-diff.ts'
+import { isSameSpec, specsEqual } from '../../src/api/specs/spec-equality.ts'
 
 type Case = readonly [path: string, ...items: readonly unknown[]]
 

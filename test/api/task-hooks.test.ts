@@ -1,10 +1,10 @@
 // The labels for post_start and pre_stop, and secrets as variables: what they mean and who may set them.
 
 import t from 'tap'
-import { powerfulLabel } from '../../src/api/container-labels.ts'
 import { hookTimeMs, parseCommandHooks, sameTaskHooks } from '../../src/api/hooks/task-hooks.ts'
-import { variableOf, variableValue, variableValueProblem } from '../../src/api/secret-variables.ts'
+import { powerfulLabel } from '../../src/api/services/container-labels.ts'
 import { roleFor } from '../../src/api/settings/needs.ts'
+import { variableOf, variableValue, variableValueProblem } from '../../src/api/specs/secret-variables.ts'
 
 const POST_START = 'io.swarmctl.post-start'
 const PRE_STOP = 'io.swarmctl.pre-stop'

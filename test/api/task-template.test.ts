@@ -1,9 +1,9 @@
 // Templates of services and payloads: their results, and the refusal of templates that no task could use.
 
 import t from 'tap'
-import { storedServiceSpec } from '../../src/api/defaults.ts'
+import { expandText, type TemplateContext } from '../../src/api/services/task-template.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
-import { expandText, type TemplateContext } from '../../src/api/task-template.ts'
+import { storedServiceSpec } from '../../src/api/validation/defaults.ts'
 import { takes, textOf } from '../../src/lib/go-text/template/functions.ts'
 import { validateServiceSpec } from '../../src/manager/specs/service-spec.ts'
 

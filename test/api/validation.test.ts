@@ -1,21 +1,21 @@
 // What the API accepts and refuses without a store: types, defaults, Swarm's limits and texts.
 
 import t from 'tap'
-import { serviceSpecWithDefaults, storedServiceSpec, swarmSpecWithDefaults } from '../../src/api/defaults.ts'
-import { httpStatus } from '../../src/api/error-status.ts'
+import { httpStatus } from '../../src/api/responses/error-status.ts'
+import { drainTimeMs, hasClientAffinity, prefersLocal } from '../../src/api/services/service-labels.ts'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { specsEqual } from '../../src/api/specs/spec-equality.ts'
+import { parseConstraint } from '../../src/api/validation/constraint.ts'
+import { decodeBody } from '../../src/api/validation/decode.ts'
+import { serviceSpecWithDefaults, storedServiceSpec, swarmSpecWithDefaults } from '../../src/api/validation/defaults.ts'
+import { isImageReference } from '../../src/api/validation/image-reference.ts'
 import {
   validateConfigSpec,
   validateInit,
   validateJoin,
   validateNetworkSpec,
   validateSecretSpec,
-} from '../../src/api/object-checks.ts'
-import { drainTimeMs, hasClientAffinity, prefersLocal } from '../../src/api/service-labels.ts'
-import type { ServiceSpec } from '../../src/api/spec.ts'
-import { specsEqual } from '../../src/api/spec-equality.ts'
-import { parseConstraint } from '../../src/api/validation/constraint.ts'
-import { decodeBody } from '../../src/api/validation/decode.ts'
-import { isImageReference } from '../../src/api/validation/image-reference.ts'
+} from '../../src/api/validation/object-checks.ts'
 import {
   configSpecDecoder,
   nodeSpecDecoder,

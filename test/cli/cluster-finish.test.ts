@@ -1,7 +1,7 @@
 // What `swarmctl cluster upgrade --finish` says.
 
 import t from 'tap'
-import { PIN_LABEL } from '../../src/api/rollout.ts'
+import { PIN_LABEL } from '../../src/api/cluster/rollout.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode } from '../support/objects.ts'

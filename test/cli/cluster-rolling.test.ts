@@ -1,7 +1,7 @@
 // The loop of `cluster upgrade` and `cluster reboot` on a model, which throws if a node changes too early.
 
 import t from 'tap'
-import { PIN_LABEL, ROLLOUT_LABEL, type RolloutKind, rolloutOf } from '../../src/api/rollout.ts'
+import { PIN_LABEL, ROLLOUT_LABEL, type RolloutKind, rolloutOf } from '../../src/api/cluster/rollout.ts'
 import { type RolloutOptions, RolloutRun } from '../../src/cli/commands/cluster/rolling/rollout-run.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { SeededRandom } from '../../src/lib/random.ts'

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
-import { isRunService } from '../../src/api/run-service.ts'
+import { isRunService } from '../../src/api/projects/run-service.ts'
 import { aNode } from '../support/objects.ts'
 import { swarmctl } from './compose-run.ts'
 import { project } from './up-project.ts'

@@ -1,7 +1,7 @@
 // Which services a repeated `compose start` waits for.
 
 import t from 'tap'
-import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { TaskState } from '../../src/api/spec.ts'
 import { isStillDue } from '../../src/cli/commands/compose/is-still-due.ts'
 import { updateTo } from '../../src/manager/store/types.ts'

@@ -2,9 +2,9 @@
 
 import { once } from 'node:events'
 import t, { type Test } from 'tap'
-import type { TaskJson } from '../../src/api/docker-json.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import { type TaskCause, withoutOutput } from '../../src/api/observe/task-cause.ts'
+import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { Context } from '../../src/cli/command.ts'
 import { blockLines, causeText } from '../../src/cli/commands/failure/failure-block.ts'
 import { taskLog } from '../../src/cli/commands/failure/last-lines.ts'

@@ -1,7 +1,7 @@
 // A service asks for a port, alias, route or address that another one has given up, although old tasks of that one still have it.
 
 import t, { type Test } from 'tap'
-import type { DataPlaneRecord, OverlayService } from '../../src/api/data-plane.ts'
+import type { DataPlaneRecord, OverlayService } from '../../src/api/networks/data-plane.ts'
 import type { Service } from '../../src/api/objects.ts'
 import { decode } from '../../src/lib/encoding/codec.ts'
 import { inLongForm } from '../../src/manager/dispatcher/assignments-frame.ts'

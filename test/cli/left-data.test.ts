@@ -2,7 +2,7 @@
 
 import { rmSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { EMPTY_FOLDER } from '../../src/api/bind-sources.ts'
+import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
 import type { Volume } from '../../src/api/objects.ts'
 import { deployedProject } from '../../src/cli/commands/up/deployed-project.ts'
 import type { ComposeContainer } from '../../src/cli/commands/up/installation.ts'

@@ -3,7 +3,7 @@
 import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { decodeLogin } from '../../src/api/registry-login.ts'
+import { decodeLogin } from '../../src/api/images/registry-login.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 const file = (steps: string, more = ''): string =>

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { progressTracker } from '../../src/api/convergence/progress.ts'
-import type { ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { Context } from '../../src/cli/command.ts'
 import { waitForService } from '../../src/cli/commands/service/wait.ts'
 import { ProgressDisplay } from '../../src/cli/output/progress-display.ts'

@@ -2,7 +2,7 @@
 // labels follow changes of the ports and networks, and listings show them.
 
 import t from 'tap'
-import { pullPolicy } from '../../src/api/service-labels.ts'
+import { pullPolicy } from '../../src/api/services/service-labels.ts'
 import type { PortConfig, ServiceSpec } from '../../src/api/spec.ts'
 import { createSpec } from '../../src/cli/commands/service/create-spec.ts'
 import { createFlags, updateCommandFlags } from '../../src/cli/commands/service/flags.ts'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { ContainerSpec, ServiceSpec } from '../../src/api/spec.ts'
-import { diffSpecs } from '../../src/api/spec-diff.ts'
+import { diffSpecs } from '../../src/api/specs/spec-diff.ts'
 import { updateCommandFlags } from '../../src/cli/commands/service/flags.ts'
 import { Removals } from '../../src/cli/commands/service/removals.ts'
 import { Resolved } from '../../src/cli/commands/service/resolve.ts'

@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { isRunService } from '../../src/api/run-service.ts'
+import { isRunService } from '../../src/api/projects/run-service.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 const WAITING = 'Release 2 of stack shop is still running: waiting for it to finish'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { ServiceWatch, type Stage, type WatchOptions } from '../../src/api/convergence/service-watch.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { latestOfSlot } from '../../src/cli/commands/service/logs.ts'
 import { RetryingReader } from '../../src/cli/docker/retrying-reader.ts'

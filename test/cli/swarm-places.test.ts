@@ -1,7 +1,7 @@
 // Where `swarm import` finds the data of each slot, and how it brings the slot back there in the next cluster.
 
 import t from 'tap'
-import type { NodeJson, TaskJson } from '../../src/api/docker-json.ts'
+import type { NodeJson, TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { MountSpec, ServiceSpec, TaskState } from '../../src/api/spec.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { type DataTarget, planData } from '../../src/cli/commands/swarm/import/data-plan.ts'

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { databaseLabelProblem } from '../../src/api/label-checks.ts'
 import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
-import type { StackPlan } from '../../src/api/stack-plan.ts'
+import type { StackPlan } from '../../src/api/stacks/stack-plan.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
 import { withDeployedHabits, withPlannedHabits } from '../../src/cli/commands/up/compose-habits.ts'
 

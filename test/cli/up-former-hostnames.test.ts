@@ -1,9 +1,9 @@
 // At the move, `up` tells a service with data the host names of Compose's containers.
 
 import t from 'tap'
-import { parseFormerHostnames } from '../../src/api/former-hostnames.ts'
 import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
-import type { StackPlan } from '../../src/api/stack-plan.ts'
+import { parseFormerHostnames } from '../../src/api/stacks/former-hostnames.ts'
+import type { StackPlan } from '../../src/api/stacks/stack-plan.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
 import { withDeployedLabels, withMovedLabels } from '../../src/cli/commands/up/moved-labels.ts'
 

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import type { StackPlan } from '../../src/api/stack-plan.ts'
+import type { StackPlan } from '../../src/api/stacks/stack-plan.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
 import { movedWarnings, withDeployedLabels, withMovedLabels } from '../../src/cli/commands/up/moved-labels.ts'
 import { project } from './up-project.ts'

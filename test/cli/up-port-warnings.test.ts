@@ -1,7 +1,7 @@
 // `up` says where a published port bypasses ufw, or waits for the port of another program.
 
 import t from 'tap'
-import type { NodeJson, ServiceJson } from '../../src/api/docker-json.ts'
+import type { NodeJson, ServiceJson } from '../../src/api/responses/docker-json.ts'
 import { portWarnings } from '../../src/cli/commands/up/port-warnings.ts'
 
 const node = (Hostname: string, more: object = {}): NodeJson => ({ Description: { Hostname, ...more } }) as NodeJson

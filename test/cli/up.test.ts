@@ -4,8 +4,8 @@
 import { rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { packedMounts } from '../../src/api/project-files.ts'
-import { expandText } from '../../src/api/task-template.ts'
+import { expandText } from '../../src/api/services/task-template.ts'
+import { packedMounts } from '../../src/api/stacks/project-files.ts'
 import { anonymousVolume, folderVolume } from '../../src/api/volumes/project-names.ts'
 import { type Files, project } from './up-project.ts'
 

@@ -3,7 +3,7 @@
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
-import type { AuditLine } from '../../src/api/audit.ts'
+import type { AuditLine } from '../../src/api/cluster/audit.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { AuditFile } from '../../src/daemon/api/audit/audit-file.ts'
 import { silentLog } from '../../src/lib/log.ts'

@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import t from 'tap'
-import type { AuditLine } from '../../src/api/audit.ts'
+import type { AuditLine } from '../../src/api/cluster/audit.ts'
 import { ask } from '../support/api-client.ts'
 import { eventually, type Member, threeManagers } from '../support/three-managers.ts'
 

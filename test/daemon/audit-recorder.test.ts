@@ -1,7 +1,7 @@
 // Records that no change carries, on virtual time: how they are folded, where they go, and what bounds them.
 
 import t from 'tap'
-import { type AuditRecord, type IdentifiedRecord, UNKNOWN_USER } from '../../src/api/audit.ts'
+import { type AuditRecord, type IdentifiedRecord, UNKNOWN_USER } from '../../src/api/cluster/audit.ts'
 import { FOLD_MS } from '../../src/daemon/api/audit/folding.ts'
 import { Recorder } from '../../src/daemon/api/audit/recorder.ts'
 import { CodedError } from '../../src/lib/errors.ts'

@@ -2,7 +2,7 @@
 // engine.
 
 import t from 'tap'
-import { containerLabel, engineFields } from '../../src/api/container-labels.ts'
+import { containerLabel, engineFields } from '../../src/api/services/container-labels.ts'
 import { CONTAINER_OPTIONS } from '../../src/api/settings/containers.ts'
 import type { EndpointSpec } from '../../src/api/spec.ts'
 import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'

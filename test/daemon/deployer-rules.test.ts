@@ -1,7 +1,7 @@
 // What a deployer may not write, through the API: each request is refused, changes nothing, and leaves an audit record.
 
 import t, { type Test } from 'tap'
-import { decodeLogin, encodeLogin } from '../../src/api/registry-login.ts'
+import { decodeLogin, encodeLogin } from '../../src/api/images/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { newTask } from '../../src/manager/orchestrator/new-task.ts'
 import type { Answer } from '../support/api-client.ts'

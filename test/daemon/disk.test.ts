@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { pressureText } from '../../src/api/disk-pressure.ts'
+import { pressureText } from '../../src/api/nodes/disk-pressure.ts'
 import { parsePressure, parseReserve } from '../../src/daemon/disk/disk-flags.ts'
 import {
   type DiskSpace,

@@ -2,9 +2,9 @@
 
 import { X509Certificate } from 'node:crypto'
 import t from 'tap'
-import { swarmSpecWithDefaults } from '../../src/api/defaults.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import type { SwarmSpec } from '../../src/api/spec.ts'
+import { swarmSpecWithDefaults } from '../../src/api/validation/defaults.ts'
 import { createKey, createRequest } from '../../src/lib/crypto/x509.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import type { TlsCredentials } from '../../src/lib/net/tls.ts'

@@ -1,7 +1,7 @@
 // What commands say when they cannot get to the host of an external service.
 
 import t, { type Test } from 'tap'
-import { type DataPlaneProblem, EXTERNAL_UNKNOWN } from '../../src/api/data-plane.ts'
+import { type DataPlaneProblem, EXTERNAL_UNKNOWN } from '../../src/api/networks/data-plane.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
 
 /** A cluster with the external service `db`. Each command gives its exit code and all its output. */

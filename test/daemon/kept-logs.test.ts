@@ -1,10 +1,10 @@
 // `service logs` and `job logs` with the production keepers of two nodes: which kept logs a caller gets, and in which form.
 
 import t from 'tap'
-import { keptLogSettings } from '../../src/api/cluster-settings.ts'
 import { LogSearch } from '../../src/api/logs/log-search.ts'
 import type { Task } from '../../src/api/objects.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { keptLogSettings } from '../../src/api/settings/cluster-settings.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { LogKeeper } from '../../src/worker/logs/log-keeper.ts'

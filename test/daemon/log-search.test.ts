@@ -1,10 +1,10 @@
 // `service logs --grep`: a worker and, for an older worker, the leader find the same lines.
 
 import t, { type Test } from 'tap'
-import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
 import { encodeFrame, framesOf, messageOf, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../src/api/logs/log-options.ts'
 import { compileGrep, LogSearch } from '../../src/api/logs/log-search.ts'
+import { DETAILS_FRAME } from '../../src/api/messages/dispatcher.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { replicatedSpec } from '../manager/support/small-cluster.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'

@@ -1,7 +1,7 @@
 // /swarmd/network-check and /swarmd/network-keys/rotate, which Docker's API does not have.
 
 import t from 'tap'
-import type { ProbeAnswer, ProbeRequest } from '../../src/api/network-check.ts'
+import type { ProbeAnswer, ProbeRequest } from '../../src/api/networks/network-check.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'

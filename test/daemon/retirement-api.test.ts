@@ -2,11 +2,11 @@
 
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import type { ManagerAddress } from '../../src/api/manager-address.ts'
+import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
 import type { Node, Task } from '../../src/api/objects.ts'
-import type { BlockerJson } from '../../src/api/retirement.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
+import type { BlockerJson } from '../../src/api/volumes/retirement.ts'
 import { run } from '../../src/cli/run.ts'
 import { awaitRetirement } from '../../src/daemon/api/cluster/swarm/await-retirement.ts'
 import { ControlPort } from '../../src/daemon/control-port.ts'

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { HintJson, StatusJson } from '../../src/api/observe/problems.ts'
 import type { MountSpec, ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'

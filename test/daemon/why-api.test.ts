@@ -1,7 +1,7 @@
 // /swarmd/why, and the output of `swarmctl why`.
 
 import t from 'tap'
-import type { WhyJson } from '../../src/api/why.ts'
+import type { WhyJson } from '../../src/api/observe/why.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { swarmctlAt } from '../support/rbac-api.ts'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { SECRET_VARIABLES_LABEL } from '../../src/api/secret-variables.ts'
+import { SECRET_VARIABLES_LABEL } from '../../src/api/specs/secret-variables.ts'
 import { withoutSecretValues } from '../../src/daemon/api/engine/container-routes.ts'
 
 t.test('inspect shows a secret variable neither in the environment nor in the output of health checks', async (t) => {

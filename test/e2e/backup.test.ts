@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { readBackup } from '../../src/api/backup-archive.ts'
+import { readBackup } from '../../src/api/kinds/backup-archive.ts'
 import { newAgeKey, openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { expireIdentity } from './support/expired-identity.ts'

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { type LostRequest, steadyLoad } from '../../lab/steady-load.ts'
-import type { EncryptionJson } from '../../src/api/cluster-encryption.ts'
+import type { EncryptionJson } from '../../src/api/networks/cluster-encryption.ts'
 import { ownLab } from '../soak/own-lab.ts'
 import { IS_SOAK, soakTest, variants } from '../support/soak.ts'
 import { captured } from './support/capture.ts'

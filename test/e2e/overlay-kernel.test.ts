@@ -2,7 +2,7 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import t from 'tap'
-import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/data-plane.ts'
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/networks/data-plane.ts'
 import { hostCommand } from '../../src/overlay/kernel/commands.ts'
 import { KernelDataPlane } from '../../src/overlay/kernel/kernel-data-plane.ts'
 import { bridgePort, containerPort, dataPlaneConfig, peerMark } from '../../src/overlay/records/data-plane-config.ts'

@@ -1,7 +1,7 @@
 // The page of `swarmctl ui` in headless Chromium, on real containers. soak/page has faults, all actions, ssh and TLS.
 
 import t from 'tap'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { Browser, violations } from '../support/browser.ts'
 import { openStream } from '../support/page-stream.ts'
 import { IS_SOAK, quickTest, soakTest } from '../support/soak.ts'

@@ -1,7 +1,7 @@
 // What a client gets from a service with default update settings during an update, a drain or a rebalancing, also one that goes wrong.
 
 import t from 'tap'
-import type { ServiceJson } from '../../src/api/docker-json.ts'
+import type { ServiceJson } from '../../src/api/responses/docker-json.ts'
 import { quickTest, soakTest } from '../support/soak.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { ask, startLoad } from './support/outside.ts'

@@ -1,8 +1,8 @@
 // The access labels of older versions become admin users.
 
 import t from 'tap'
+import { withAccess } from '../../src/api/rbac/remote-access.ts'
 import { ADMIN } from '../../src/api/rbac/rights.ts'
-import { withAccess } from '../../src/api/remote-access.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { AccessConversion } from '../../src/manager/membership/access-conversion.ts'

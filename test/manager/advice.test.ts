@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import t from 'tap'
-import { blockersText } from '../../src/api/retirement.ts'
+import { blockersText } from '../../src/api/volumes/retirement.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { choiceText } from '../../src/manager/volumes/advice/choice-texts.ts'
 import { remediesFor } from '../../src/manager/volumes/advice/wait-texts.ts'
@@ -26,7 +26,7 @@ const EXCUSED: Readonly<Record<string, number>> = {
   'cli/commands/swarm/commands.ts': 1,
   'daemon/api/cluster/swarm/swarm-routes.ts': 1,
   // the last parts of advice that is put together, as the next test does
-  'api/retirement.ts': 1,
+  'api/volumes/retirement.ts': 1,
   'manager/control/volumes/volume-maintenance.ts': 1,
   'manager/membership/damage-advice.ts': 2,
   'manager/volumes/advice/choice-texts.ts': 2,

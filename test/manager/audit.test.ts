@@ -1,7 +1,7 @@
 // The pure parts of the audit log: what a record names, how large it gets, and which records a full log gives up.
 
 import t from 'tap'
-import { type AuditRecord, MAX_RECORD_BYTES, storedRecord } from '../../src/api/audit.ts'
+import { type AuditRecord, MAX_RECORD_BYTES, storedRecord } from '../../src/api/cluster/audit.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Audit } from '../../src/api/objects.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { BackupRun } from '../../src/api/backups/records.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
 import { migratedSince } from '../../src/manager/backups/migrated-since.ts'

@@ -1,7 +1,7 @@
 // Where tasks with bind mounts go, and what `status` says when their data stays behind.
 
 import t from 'tap'
-import { EMPTY_FOLDER } from '../../src/api/bind-sources.ts'
+import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { BindSourceState, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'

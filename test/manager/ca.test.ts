@@ -2,7 +2,7 @@
 
 import { createHash, X509Certificate } from 'node:crypto'
 import t from 'tap'
-import { NODE_SUBNET_LABEL } from '../../src/api/node-ranges.ts'
+import { NODE_SUBNET_LABEL } from '../../src/api/networks/node-ranges.ts'
 import { readPem, writePem } from '../../src/lib/crypto/der.ts'
 import { createKey, createRequest } from '../../src/lib/crypto/x509.ts'
 import { CodedError } from '../../src/lib/errors.ts'

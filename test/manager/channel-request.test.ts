@@ -1,8 +1,8 @@
 // Each type of channel gets a request within its receiver's limits, in which what users wrote stays text.
 
 import t from 'tap'
-import { settingsFromJson } from '../../src/api/channel-json.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
+import { settingsFromJson } from '../../src/api/responses/channel-json.ts'
 import { channelRequest } from '../../src/manager/notify/channel-request.ts'
 import { type Attempt, NotifiedCluster } from '../sim/subsystems/notified-cluster.ts'
 

@@ -1,8 +1,8 @@
 // Two workers with the identity of one node, in the orders that the simulator's scenario does not reach.
 
 import t from 'tap'
-import { SESSION_CLOSE } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
 async function leader(featureLevel: number = LEVELS.clones): Promise<Dispatched> {

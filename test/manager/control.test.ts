@@ -2,9 +2,9 @@
 // reading and writing.
 
 import t from 'tap'
-import { httpStatus } from '../../src/api/error-status.ts'
+import { encodeLogin } from '../../src/api/images/registry-login.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
-import { encodeLogin } from '../../src/api/registry-login.ts'
+import { httpStatus } from '../../src/api/responses/error-status.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'

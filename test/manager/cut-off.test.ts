@@ -1,7 +1,7 @@
 // After most nodes were silent, a single replica gets its place back only if its spare can have had no real client.
 
 import t from 'tap'
-import type { SpareReport } from '../../src/api/data-plane.ts'
+import type { SpareReport } from '../../src/api/networks/data-plane.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { aNetwork } from '../support/objects.ts'

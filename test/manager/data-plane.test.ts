@@ -1,8 +1,8 @@
 // The data plane records that nodes get: which, when, and how end points are withdrawn before their tasks stop.
 
 import t from 'tap'
-import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/networks/data-plane.ts'
 import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
 import type { PortConfig, TaskState } from '../../src/api/spec.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'

@@ -1,8 +1,8 @@
 // The dispatcher as workers see it: the messages that they get, which of their reports count, and when they are down.
 
 import t from 'tap'
-import { SESSION_CLOSE } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { redirect } from '../../src/manager/dispatcher/redirect.ts'

@@ -1,8 +1,8 @@
 // The leader takes the cluster through the stages of encryption only as fast as its nodes follow, and says which node it waits for.
 
 import t from 'tap'
-import type { EncryptionStage } from '../../src/api/cluster-encryption.ts'
-import type { DataPlaneReport } from '../../src/api/data-plane.ts'
+import type { EncryptionStage } from '../../src/api/networks/cluster-encryption.ts'
+import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
 import { encryptionStatus } from '../../src/manager/membership/encryption-stage.ts'
 import { encryptionHints } from '../../src/manager/problems/encryption.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'

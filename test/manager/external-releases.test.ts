@@ -1,8 +1,8 @@
 // Releases and rollbacks of a service that moves out of the cluster, and back.
 
 import t from 'tap'
-import { externalHost } from '../../src/api/external-host.ts'
-import { rollbackWarning } from '../../src/api/external-rollback.ts'
+import { externalHost } from '../../src/api/services/external-host.ts'
+import { rollbackWarning } from '../../src/api/services/external-rollback.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { movingOut } from '../../src/manager/releases/moving-out.ts'
 import { servingHost } from '../../src/manager/tasks/external.ts'

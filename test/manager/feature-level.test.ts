@@ -1,10 +1,10 @@
 // No manager below the cluster's feature level is ever recorded, in whichever order its arrival and the rise of the level commit.
 
 import t from 'tap'
-import { settingsAndAccesses } from '../../src/api/cluster-settings.ts'
+import { PIN_LABEL, ROLLOUT_LABEL } from '../../src/api/cluster/rollout.ts'
 import { LEVELS, requireLevel } from '../../src/api/feature-levels.ts'
 import type { Node } from '../../src/api/objects.ts'
-import { PIN_LABEL, ROLLOUT_LABEL } from '../../src/api/rollout.ts'
+import { settingsAndAccesses } from '../../src/api/settings/cluster-settings.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { admitLevel, FeatureLevel, levelToRecord } from '../../src/manager/membership/feature-level.ts'
 import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'

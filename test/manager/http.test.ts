@@ -3,7 +3,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import t, { type Test } from 'tap'
-import { packBackup, readBackup } from '../../src/api/backup-archive.ts'
+import { packBackup, readBackup } from '../../src/api/kinds/backup-archive.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import type { Scrape } from '../../src/daemon/metrics/metric.ts'

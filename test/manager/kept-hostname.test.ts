@@ -2,10 +2,10 @@
 
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
-import { imageVolumeMount } from '../../src/api/image-volumes.ts'
+import { imageVolumeMount } from '../../src/api/mounts/image-volumes.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec, Labels, ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { firstVolumeName } from '../../src/api/volumes/project-names.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'

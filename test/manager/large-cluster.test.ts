@@ -1,11 +1,11 @@
 // What the leader of a large cluster does otherwise: after an election, with heartbeats, and when many nodes fall silent.
 
 import t from 'tap'
-import { isBypassed, isSpared } from '../../src/api/missing-node.ts'
+import { OBJECTS } from '../../src/api/messages/resumption.ts'
 import type { Node } from '../../src/api/objects.ts'
-import { OBJECTS } from '../../src/api/resumption.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
+import { isBypassed, isSpared } from '../../src/manager/tasks/missing-node.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 

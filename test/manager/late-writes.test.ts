@@ -2,7 +2,7 @@
 
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { dismissNotices } from '../../src/manager/control/volumes/dismiss-notices.ts'

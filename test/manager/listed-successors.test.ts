@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { progressTracker } from '../../src/api/convergence/progress.ts'
-import type { TaskJson } from '../../src/api/docker-json.ts'
+import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { groupBy } from '../../src/lib/collections/group-by.ts'
 import { listTasks } from '../../src/manager/control/services/tasks.ts'

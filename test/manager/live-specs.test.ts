@@ -1,8 +1,8 @@
 // What clients use of a service stays as long as a task has it: names, virtual addresses, published ports and routes.
 
 import t, { type Test } from 'tap'
-import type { OverlayService } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import type { OverlayService } from '../../src/api/networks/data-plane.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { ADMIN } from '../../src/api/rbac/rights.ts'
 import { routeUrl } from '../../src/api/routes/route.ts'

@@ -1,7 +1,7 @@
 // Which registry login a service has after each request, and in which form its nodes get it.
 
 import t from 'tap'
-import { encodeLogin } from '../../src/api/registry-login.ts'
+import { encodeLogin } from '../../src/api/images/registry-login.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { ask } from '../support/api-client.ts'
 import { aTask, statusOf } from '../support/objects.ts'

@@ -1,9 +1,9 @@
 // One manager alone, with a disk in memory: how it manages its own consensus member.
 
 import t from 'tap'
+import { PIN_LABEL } from '../../src/api/cluster/rollout.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Cluster } from '../../src/api/objects.ts'
-import { PIN_LABEL } from '../../src/api/rollout.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import type { BindSourceState, Driver, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { mountWarnings, type NodeFindings, nodeQuestions } from '../../src/manager/control/stacks/mount-warnings.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { DATA, spec } from './support/volume-cluster.ts'

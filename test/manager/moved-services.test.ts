@@ -1,7 +1,7 @@
 // Services that have moved in from Docker Compose, beside a leader's real loops.
 
 import t, { type Test } from 'tap'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'

@@ -1,7 +1,7 @@
 // What the manager concludes from a node's description: its architecture, and the contents of its folders.
 
 import t from 'tap'
-import { EMPTY_FOLDER } from '../../src/api/bind-sources.ts'
+import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
 import type { Node } from '../../src/api/objects.ts'
 import { platformArchitecture } from '../../src/manager/tasks/architecture.ts'
 import { commonContents } from '../../src/manager/tasks/bind-data.ts'

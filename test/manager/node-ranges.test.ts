@@ -1,8 +1,8 @@
 // The addresses that nodes use for themselves: their choice at `swarm init`, and a later move.
 
 import t from 'tap'
-import type { DataPlaneReport } from '../../src/api/data-plane.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
+import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
 import {
   BACKEND_SUBNET_LABEL,
   DEFAULT_NODE_RANGES,
@@ -11,7 +11,7 @@ import {
   LINK_SUBNET_LABEL,
   NODE_SUBNET_LABEL,
   nodeRangesOf,
-} from '../../src/api/node-ranges.ts'
+} from '../../src/api/networks/node-ranges.ts'
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
 import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'

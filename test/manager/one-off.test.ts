@@ -1,8 +1,8 @@
 // The job of a one-off command: when it starts, where it runs, and how it ends.
 
 import t from 'tap'
+import { ONE_OFF_LEASE_MS, type OneOffJson, type OneOffRequest } from '../../src/api/jobs/one-off.ts'
 import type { Task } from '../../src/api/objects.ts'
-import { ONE_OFF_LEASE_MS, type OneOffJson, type OneOffRequest } from '../../src/api/one-off.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { createNetwork } from '../../src/manager/control/networks/networks.ts'
 import { createOneOff, oneOffJson, renewOneOff } from '../../src/manager/control/services/one-offs.ts'

@@ -2,10 +2,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import type { DataPlaneReport } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { expanded } from '../../src/api/messages/record-rows.ts'
+import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
 import type { Network, Node, Task } from '../../src/api/objects.ts'
-import { expanded } from '../../src/api/record-rows.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { RecordPacer } from '../../src/manager/dispatcher/record-pacer.ts'

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { serves } from '../../src/api/convergence/slot-task.ts'
-import type { ConnectionHold } from '../../src/api/data-plane.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import type { ConnectionHold } from '../../src/api/networks/data-plane.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'

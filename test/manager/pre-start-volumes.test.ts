@@ -1,10 +1,10 @@
 // A `pre_start` step runs on the data of its service, and the service starts on what the step has written.
 
 import t from 'tap'
-import { dataMounts } from '../../src/api/data-mounts.ts'
+import { dataMounts } from '../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../src/api/objects.ts'
+import { expandText, templateContext } from '../../src/api/services/task-template.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
-import { expandText, templateContext } from '../../src/api/task-template.ts'
 import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
 import { withMove } from '../../src/manager/volumes/moves/moves.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'

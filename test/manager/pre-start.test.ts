@@ -1,7 +1,7 @@
 // The leader runs the `pre_start` steps of a service once for a release, before the service gets its spec.
 
 import t from 'tap'
-import { encodeLogin } from '../../src/api/registry-login.ts'
+import { encodeLogin } from '../../src/api/images/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { createService, removeService, updateService } from '../../src/manager/control/services/services.ts'
 import { secretRequest } from '../../src/manager/dispatcher/secret-request.ts'

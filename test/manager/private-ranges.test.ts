@@ -1,10 +1,10 @@
 // Automatic subnets avoid the /16 around each private address of a node, in a new cluster with the default pool.
 
 import t from 'tap'
-import { nodeRangesOf } from '../../src/api/node-ranges.ts'
+import { nodeRangesOf } from '../../src/api/networks/node-ranges.ts'
+import { privateRanges } from '../../src/api/networks/private-ranges.ts'
 import { subnetsOf } from '../../src/api/object-facts.ts'
 import type { Cluster, Node } from '../../src/api/objects.ts'
-import { privateRanges } from '../../src/api/private-ranges.ts'
 import type { InitRequest } from '../../src/daemon/membership-requests.ts'
 import { newCluster } from '../../src/daemon/new-cluster.ts'
 import { formatCidr, overlaps, parseCidr } from '../../src/lib/ip/cidr.ts'

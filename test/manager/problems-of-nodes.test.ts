@@ -1,7 +1,6 @@
 // The problems of nodes, managers, volumes and certificates.
 
 import t, { type Test } from 'tap'
-import { AWAITED_AND_BYPASSED, SPARED } from '../../src/api/missing-node.ts'
 import type { Node, Volume } from '../../src/api/objects.ts'
 import { overdueCertificate } from '../../src/daemon/identity/renewal.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
@@ -14,6 +13,7 @@ import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
 import { command } from '../../src/manager/problems/problem.ts'
 import { newUser } from '../../src/manager/rbac/users.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
+import { AWAITED_AND_BYPASSED, SPARED } from '../../src/manager/tasks/missing-node.ts'
 import { listed, listsDuring, problemsOf, requireKnownCommands } from './support/problem-watch.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 import { COPIED, keep, random, record, report, spec, start } from './support/volume-cluster.ts'

@@ -7,7 +7,7 @@ import {
   type DataPlaneReport,
   FORWARD_DROPPED,
   UPSTREAM_DNS_DEAD,
-} from '../../src/api/data-plane.ts'
+} from '../../src/api/networks/data-plane.ts'
 import { peerOf } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'

@@ -2,11 +2,11 @@
 // automatic rebalancing when a node joins or returns.
 
 import t, { type Test } from 'tap'
-import { rebalanceSettings } from '../../src/api/cluster-settings.ts'
 import { clusterSettingProblem } from '../../src/api/label-checks.ts'
 import type { Rebalance, Task } from '../../src/api/objects.ts'
-import type { RebalancePlanJson, RebalanceRequestJson } from '../../src/api/rebalance.ts'
+import type { RebalancePlanJson, RebalanceRequestJson } from '../../src/api/responses/rebalance.ts'
 import { CLUSTER } from '../../src/api/settings/cluster.ts'
+import { rebalanceSettings } from '../../src/api/settings/cluster-settings.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { ControlContext } from '../../src/manager/control/context.ts'

@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { Release } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { deployRelease, removeHistory } from '../../src/manager/control/stacks/store-release.ts'
 import { extraTimeMs } from '../../src/manager/releases/extra-time.ts'

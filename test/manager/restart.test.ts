@@ -4,7 +4,7 @@
 import t, { type Test } from 'tap'
 import { serviceLabelProblem } from '../../src/api/label-checks.ts'
 import type { Task } from '../../src/api/objects.ts'
-import { restartMaxDelayMs } from '../../src/api/service-labels.ts'
+import { restartMaxDelayMs } from '../../src/api/services/service-labels.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'

@@ -3,7 +3,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { readBackup } from '../../src/api/backup-archive.ts'
+import { readBackup } from '../../src/api/kinds/backup-archive.ts'
 import type { StoreObject } from '../../src/api/objects.ts'
 import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { createKey, createRequest } from '../../src/lib/crypto/x509.ts'

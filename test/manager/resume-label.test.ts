@@ -1,7 +1,7 @@
 // What managers do with the label `io.swarmctl.resume`.
 
 import t from 'tap'
-import { swarmSpecWithDefaults } from '../../src/api/defaults.ts'
+import { swarmSpecWithDefaults } from '../../src/api/validation/defaults.ts'
 import { validateSwarmSpec } from '../../src/manager/specs/swarm-spec.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { aService, aTask } from '../support/objects.ts'

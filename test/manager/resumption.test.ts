@@ -1,13 +1,13 @@
 // A real worker returns to the dispatcher after an election: it gets only what differs, and ends with all that it needs.
 
 import t from 'tap'
-import type { ManagerMessage } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
 import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
+import type { ManagerMessage } from '../../src/api/messages/dispatcher.ts'
+import { expanded } from '../../src/api/messages/record-rows.ts'
+import { OBJECTS, PEERS } from '../../src/api/messages/resumption.ts'
 import type { StoreObject, Task } from '../../src/api/objects.ts'
-import { expanded } from '../../src/api/record-rows.ts'
-import { OBJECTS, PEERS } from '../../src/api/resumption.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'

@@ -2,9 +2,9 @@
 
 import t from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
-import { type BlockerJson, blockersText, lastingBlockers } from '../../src/api/retirement.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { VolumeMove, VolumeRecord } from '../../src/api/volumes/record.ts'
+import { type BlockerJson, blockersText, lastingBlockers } from '../../src/api/volumes/retirement.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { removeNode } from '../../src/manager/control/cluster/nodes.ts'

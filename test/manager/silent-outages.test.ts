@@ -1,10 +1,10 @@
 // Outages behind tasks that look well, beside a leader's real loops: routes, jobs, memory, and room that others hold.
 
 import t, { type Test } from 'tap'
-import type { FailingRoute } from '../../src/api/node-troubles.ts'
+import type { FailingRoute } from '../../src/api/nodes/node-troubles.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { Labels, NodeDescription, ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { listRoutes } from '../../src/manager/control/routes/routes.ts'

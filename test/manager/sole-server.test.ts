@@ -1,8 +1,8 @@
 // A database updates stop-first, and each change that puts two other programs on one mount warns.
 
 import t from 'tap'
-import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
 import type { ContainerSpec, Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { DEPENDS_ON_LABEL } from '../../src/api/stacks/depends-on.ts'
 import { planText } from '../../src/cli/commands/stack/plan-text.ts'
 import { writerWarnings } from '../../src/manager/control/services/writer-warnings.ts'
 import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'

@@ -1,7 +1,7 @@
 // Whom a new leader calls, in which order, and how often.
 
 import t from 'tap'
-import { SESSION_CLOSE } from '../../src/api/dispatcher.ts'
+import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import type { Connection } from '../../src/lib/net/connection.ts'
 import { Standbys } from '../../src/manager/standbys.ts'
 import { aTask } from '../support/objects.ts'

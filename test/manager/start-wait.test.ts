@@ -1,10 +1,10 @@
 // The reason that the managers give for a task that does not run yet.
 
 import t from 'tap'
-import { DISPATCHER_PROTOCOL_VERSION } from '../../src/api/dispatcher.ts'
+import { DISPATCHER_PROTOCOL_VERSION } from '../../src/api/messages/dispatcher.ts'
 import type { Task, TaskStatus } from '../../src/api/objects.ts'
 import { waitLine, waitText } from '../../src/api/observe/task-wait.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { encode } from '../../src/lib/encoding/codec.ts'
 import { drainOf } from '../../src/manager/control/cluster/drain.ts'
 import { startWait } from '../../src/manager/diagnosis/start-wait.ts'

@@ -2,7 +2,7 @@
 // whose line compiles.
 
 import t from 'tap'
-import { DISPATCHER_PROTOCOL_VERSION } from '../../src/api/dispatcher.ts'
+import { DISPATCHER_PROTOCOL_VERSION } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { AssignedTask, WorkerNotes, WorkerStatus } from '../../src/api/worker-task.ts'
 import { encode } from '../../src/lib/encoding/codec.ts'

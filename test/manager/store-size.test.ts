@@ -1,11 +1,11 @@
 // The limits of the store's size, on a real manager. They are scaled down where a test would have to fill them.
 
 import t, { type Test } from 'tap'
-import { MAX_BACKUP_BYTES } from '../../src/api/backup-archive.ts'
+import { MAX_BACKUP_BYTES } from '../../src/api/kinds/backup-archive.ts'
 import { allObjects, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { Config, StoreObject } from '../../src/api/objects.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { storeSizeProblems } from '../../src/manager/problems/store-size.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { SIZE_LIMITS, sizeLimited } from '../../src/manager/store/size-limits.ts'

@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { readBackup } from '../../src/api/backup-archive.ts'
+import { readBackup } from '../../src/api/kinds/backup-archive.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'

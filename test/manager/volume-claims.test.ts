@@ -1,7 +1,7 @@
 // A slot keeps its data through scaling, renaming and imports; readers follow the writer; writers do not overlap.
 
 import t from 'tap'
-import { dataMounts } from '../../src/api/data-mounts.ts'
+import { dataMounts } from '../../src/api/mounts/data-mounts.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { firstLineage, granted } from '../../src/api/volumes/lineage.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'

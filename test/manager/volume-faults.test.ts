@@ -1,9 +1,9 @@
 // Volumes on machines that half work: moves that keep failing, broken tunnels, lost identities, wrong clocks and reset disks.
 
 import t from 'tap'
-import type { StreamFrame } from '../../src/api/dispatcher.ts'
-import { REBOOT_MS, ROLLOUT_LABEL, type Rollout } from '../../src/api/rollout.ts'
-import { Tunnel } from '../../src/api/tunnel.ts'
+import { REBOOT_MS, ROLLOUT_LABEL, type Rollout } from '../../src/api/cluster/rollout.ts'
+import type { StreamFrame } from '../../src/api/messages/dispatcher.ts'
+import { Tunnel } from '../../src/api/messages/tunnel.ts'
 import { chosen, firstLineage, granted, type Lineage } from '../../src/api/volumes/lineage.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'

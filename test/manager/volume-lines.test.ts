@@ -1,7 +1,7 @@
 // A store that is older than the disks: what nodes say about their data decides where a task starts.
 
 import t from 'tap'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import type { FoundCopies, FoundVolume } from '../../src/api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
 import {

@@ -1,10 +1,10 @@
 // Where tasks with volumes go, and how records follow what nodes report.
 
 import t from 'tap'
-import type { NodeCommand } from '../../src/api/node-command.ts'
+import type { NodeCommand } from '../../src/api/messages/node-command.ts'
+import type { Tunnel } from '../../src/api/messages/tunnel.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
-import type { Tunnel } from '../../src/api/tunnel.ts'
 import type { Inventory } from '../../src/api/volumes/commands.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { sleep } from '../../src/lib/time/clock.ts'

@@ -1,7 +1,7 @@
 // `swarmctl why` explains from the store alone what the loops have done in a cluster on virtual time.
 
 import t from 'tap'
-import type { WhyJson } from '../../src/api/why.ts'
+import type { WhyJson } from '../../src/api/observe/why.ts'
 import { needsMap, why } from '../../src/manager/control/why/why.ts'
 import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'

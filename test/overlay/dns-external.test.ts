@@ -2,8 +2,8 @@
 
 import type { Answer } from 'dns-packet'
 import t, { type Test } from 'tap'
-import type { DataPlaneRecord, OverlayService } from '../../src/api/data-plane.ts'
-import { BACKEND_SUFFIX, externalBackend } from '../../src/api/http/backend-address.ts'
+import { BACKEND_SUFFIX, externalBackend } from '../../src/api/networks/backend-address.ts'
+import type { DataPlaneRecord, OverlayService } from '../../src/api/networks/data-plane.ts'
 import { PROXY_WAIT_MS } from '../../src/overlay/dns/host-lookups.ts'
 import { REFUSAL_CHECK_MS } from '../../src/overlay/dns/refusal-watch.ts'
 import { closedSubnets } from '../../src/overlay/driver/engine-containers.ts'

@@ -4,7 +4,12 @@ import assert from 'node:assert/strict'
 import dnsPacket from 'dns-packet'
 import fc from 'fast-check'
 import t from 'tap'
-import type { DataPlaneRecord, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../src/api/data-plane.ts'
+import type {
+  DataPlaneRecord,
+  OverlayEndpoint,
+  OverlayNetwork,
+  OverlayService,
+} from '../../src/api/networks/data-plane.ts'
 import { answerOf, type NameScope } from '../../src/overlay/dns/answer.ts'
 import { nameServersOf } from '../../src/overlay/dns/host-name-servers.ts'
 import {

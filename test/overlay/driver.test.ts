@@ -1,6 +1,6 @@
 // The network driver and the IPAM driver without an engine: their answers, and the state that they save and remove.
 import t, { type Test } from 'tap'
-import type { Ipv6Support, OverlayNetwork } from '../../src/api/data-plane.ts'
+import type { Ipv6Support, OverlayNetwork } from '../../src/api/networks/data-plane.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { EngineState, Leftovers } from '../../src/overlay/driver/engine-state.ts'

@@ -1,6 +1,6 @@
 // The data plane beside other firewalls, and with old releases of nft. The texts are from real iptables and nft.
 import t from 'tap'
-import { MAX_REPORTED } from '../../src/api/data-plane.ts'
+import { MAX_REPORTED } from '../../src/api/networks/data-plane.ts'
 import { hasEngineRules } from '../../src/overlay/kernel/engine-rules.ts'
 import {
   engineBridges,

@@ -1,10 +1,10 @@
 // The data plane's kernel entries, without a kernel: names and numbers, the entries of each record, and the order of the commands.
 
 import t from 'tap'
-import { encryptedPortOf } from '../../src/api/cluster-encryption.ts'
-import type { DataPlaneKey, DataPlaneRecord } from '../../src/api/data-plane.ts'
-import { dataPlaneKey, endpointMac } from '../../src/api/data-plane.ts'
-import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
+import { encryptedPortOf } from '../../src/api/networks/cluster-encryption.ts'
+import type { DataPlaneKey, DataPlaneRecord } from '../../src/api/networks/data-plane.ts'
+import { dataPlaneKey, endpointMac } from '../../src/api/networks/data-plane.ts'
+import { DEFAULT_NODE_RANGES } from '../../src/api/networks/node-ranges.ts'
 import { atOnce, inSlices } from '../../src/lib/async/slices.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../src/lib/ip/cidr.ts'
 import { silentLog } from '../../src/lib/log.ts'

@@ -2,9 +2,9 @@
 
 import { createServer } from 'node:net'
 import t from 'tap'
-import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/data-plane.ts'
-import { ADDRESS_GONE } from '../../src/api/data-plane.ts'
-import type { ProbeResult } from '../../src/api/network-check.ts'
+import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/networks/data-plane.ts'
+import { ADDRESS_GONE } from '../../src/api/networks/data-plane.ts'
+import type { ProbeResult } from '../../src/api/networks/network-check.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { type CheckedNode, checkResult, planCheck } from '../../src/manager/control/networks/network-check.ts'
 import { Store } from '../../src/manager/store/store.ts'

@@ -4,7 +4,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { balancedOver, type DataPlaneRecord, type Doubt } from '../../src/api/data-plane.ts'
+import { balancedOver, type DataPlaneRecord, type Doubt } from '../../src/api/networks/data-plane.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Transport } from '../../src/overlay/dns/lookup.ts'
 import { RCODE } from '../../src/overlay/dns/message.ts'

@@ -8,8 +8,8 @@ import type {
   OverlayNetwork,
   OverlayService,
   Peer,
-} from '../../src/api/data-plane.ts'
-import { dataPlaneKey } from '../../src/api/data-plane.ts'
+} from '../../src/api/networks/data-plane.ts'
+import { dataPlaneKey } from '../../src/api/networks/data-plane.ts'
 import { inboundOf } from '../../src/overlay/kernel/container-sockets.ts'
 import { bridgePort, dataPlaneConfig } from '../../src/overlay/records/data-plane-config.ts'
 import { DesiredStore, EGRESS_NETWORK_ID, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'

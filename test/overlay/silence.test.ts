@@ -1,7 +1,7 @@
 // What a node does with the tasks of a node that is down: production's probes and choice, on a simulated network.
 
 import t from 'tap'
-import { balancedOver, type OverlayEndpoint } from '../../src/api/data-plane.ts'
+import { balancedOver, type OverlayEndpoint } from '../../src/api/networks/data-plane.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { NameTable } from '../../src/overlay/dns/name-table.ts'
 import { encodeNotice, parseDatagram } from '../../src/overlay/probe/path-messages.ts'

@@ -1,7 +1,7 @@
 // A node tells the leader whether anybody has come to the successor of a silent task.
 
 import t from 'tap'
-import { type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../../src/api/data-plane.ts'
+import { type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../../src/api/networks/data-plane.ts'
 import { SimulatedDataPlane } from '../sim/machine/simulated-data-plane.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { DATA_PATH_PORT, endpoint, network } from './support/records.ts'

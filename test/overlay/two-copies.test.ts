@@ -1,7 +1,12 @@
 // When a node ends its connections to a single replica whose node is down, but still answers probes.
 
 import t from 'tap'
-import { type Contact, type DataPlaneRecord, dataPlaneKey, type OverlayEndpoint } from '../../src/api/data-plane.ts'
+import {
+  type Contact,
+  type DataPlaneRecord,
+  dataPlaneKey,
+  type OverlayEndpoint,
+} from '../../src/api/networks/data-plane.ts'
 import { Bypass } from '../../src/overlay/probe/bypass.ts'
 import { NO_FINDINGS } from '../../src/overlay/probe/path-watch.ts'
 import { dataPlaneConfig } from '../../src/overlay/records/data-plane-config.ts'

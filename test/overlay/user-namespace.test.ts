@@ -3,7 +3,7 @@
 
 import { spawnSync } from 'node:child_process'
 import t from 'tap'
-import { USER_NAMESPACE_REFUSAL } from '../../src/api/user-namespace.ts'
+import { USER_NAMESPACE_REFUSAL } from '../../src/api/nodes/user-namespace.ts'
 
 const REWRITE = 'add table ip t; add chain ip t c; add rule ip t c ip saddr set 192.0.2.1'
 

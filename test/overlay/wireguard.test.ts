@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { Peer } from '../../src/api/data-plane.ts'
+import type { Peer } from '../../src/api/networks/data-plane.ts'
 import { decodeDump, encodeConf } from '../../src/overlay/wireguard/kernel-driver.ts'
 import { makeKey } from '../../src/overlay/wireguard/key-file.ts'
 import { linkCommands, type ObservedLinks } from '../../src/overlay/wireguard/links.ts'

@@ -10,7 +10,7 @@ import { callApi } from '../../lab/engine-api.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import type { EncryptionJson } from '../../src/api/cluster-encryption.ts'
+import type { EncryptionJson } from '../../src/api/networks/cluster-encryption.ts'
 import { captured } from '../e2e/support/capture.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 

@@ -8,7 +8,7 @@ import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { clientAddress, defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { BACKEND_SUFFIX, externalBackend } from '../../src/api/http/backend-address.ts'
+import { BACKEND_SUFFIX, externalBackend } from '../../src/api/networks/backend-address.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { insideOf } from '../e2e/support/inside.ts'
 

@@ -8,7 +8,7 @@ import { Crowd } from '../../bench/crowd.ts'
 import { serviceSpec } from '../../bench/services.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
-import { SPARED } from '../../src/api/missing-node.ts'
+import { SPARED } from '../../src/manager/tasks/missing-node.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 
 interface NodeJson {

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { PROXY_IMAGE } from '../../lab/images.ts'
-import type { TaskJson } from '../../src/api/docker-json.ts'
+import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import { freshCluster } from '../e2e/support/fresh-cluster.ts'
 import { Web } from '../e2e/support/web.ts'
 

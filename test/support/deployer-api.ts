@@ -3,11 +3,11 @@
 
 import { setTimeout } from 'node:timers/promises'
 import type { Test } from 'tap'
-import type { AuditRecord } from '../../src/api/audit.ts'
+import type { AuditRecord } from '../../src/api/cluster/audit.ts'
 import { allObjects } from '../../src/api/kinds/kinds.ts'
 import type { StoreObject, Volume } from '../../src/api/objects.ts'
 import type { ContainerSpec, Labels, ServiceSpec, TaskSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import type { Answer } from './api-client.ts'
 import { NODE_ID } from './api-cluster.ts'

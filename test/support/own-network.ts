@@ -2,7 +2,7 @@
 // Needs: namespaces, ip
 
 import { spawnSync } from 'node:child_process'
-import { DEFAULT_NODE_RANGES } from '../../src/api/node-ranges.ts'
+import { DEFAULT_NODE_RANGES } from '../../src/api/networks/node-ranges.ts'
 
 const INSIDE = 'SWARMCTL_TEST_OWN_NETWORK'
 

@@ -1,7 +1,7 @@
 // The stack "shop" on a served cluster, for tests that compare what its plan says with what its deployment does.
 
 import type { Service } from '../../src/api/objects.ts'
-import type { StackPlan } from '../../src/api/stack-plan.ts'
+import type { StackPlan } from '../../src/api/stacks/stack-plan.ts'
 import type { Ran } from '../cli/compose-run.ts'
 import { ServedCluster } from './served-cluster.ts'
 

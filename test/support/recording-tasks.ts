@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import dnsPacket from 'dns-packet'
-import { BACKEND_SUFFIX } from '../../src/api/http/backend-address.ts'
+import { BACKEND_SUFFIX } from '../../src/api/networks/backend-address.ts'
 
 export interface Received {
   /** such as `web.1` */

@@ -1,9 +1,9 @@
 // Deploys the stack `shop` of deployer-api.ts through the routes of releases. No task ever starts, so a test says how each release ends.
 
-import type { AuditRecord } from '../../src/api/audit.ts'
+import type { AuditRecord } from '../../src/api/cluster/audit.ts'
 import type { DeployRequest, ReleaseAnswer } from '../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import type { StackPlan, WantedStack } from '../../src/api/stack-plan.ts'
+import type { StackPlan, WantedStack } from '../../src/api/stacks/stack-plan.ts'
 import { ReleaseController } from '../../src/manager/releases/release-controller.ts'
 import type { Answer } from './api-client.ts'
 import type { DeployerApi } from './deployer-api.ts'

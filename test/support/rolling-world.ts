@@ -2,8 +2,8 @@
 // begins that the cluster cannot afford. test/release-check/rolling.test.ts runs the same loop on real machines.
 
 import assert from 'node:assert'
-import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/docker-json.ts'
-import type { RolloutKind } from '../../src/api/rollout.ts'
+import type { RolloutKind } from '../../src/api/cluster/rollout.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import type { ClusterState } from '../../src/cli/commands/cluster/rolling/cluster-state.ts'
 import type { HostState } from '../../src/cli/commands/cluster/rolling/next-step.ts'

@@ -2,7 +2,7 @@
 
 import { type ClientRequest, createServer, type RequestOptions, request } from 'node:http'
 import { join } from 'node:path'
-import type { ManagerAddress } from '../../src/api/manager-address.ts'
+import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
 import type { ClusterState } from '../../src/daemon/api/node-state.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'

@@ -4,7 +4,7 @@
 import type { Cluster, Service, StoreObject } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { aConfig, aNetwork, aSecret, aService, aTask, statusOf, UNSTORED } from './objects.ts'
 
 /** for admins only */

@@ -1,7 +1,7 @@
 // Runs programs that depend on their peers on Docker's Swarm or on ours, takes them through updates, a rollback and a reboot of all hosts,
 // and asks them after each step whether they serve.
 
-import type { TaskJson } from '../../src/api/docker-json.ts'
+import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { Cluster } from '../e2e/support/cluster.ts'
 import { insideOf } from '../e2e/support/inside.ts'
 import type { Facts } from './observe.ts'

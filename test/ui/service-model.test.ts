@@ -1,11 +1,11 @@
 // What the view of a service makes of tasks, samples and audit records.
 
 import t from 'tap'
-import type { AuditRecord } from '../../src/api/audit.ts'
-import type { TaskJson } from '../../src/api/docker-json.ts'
+import type { AuditRecord } from '../../src/api/cluster/audit.ts'
 import type { OverviewTask } from '../../src/api/observe/overview.ts'
 import { type UsageRowJson, type UsageSeries, usageValues } from '../../src/api/observe/usage.ts'
 import type { ReleaseCause } from '../../src/api/releases/records.ts'
+import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { UpdateStatus } from '../../src/api/spec.ts'
 import { axisOf, type Chart, captionOf, chartsOf, chartText } from '../../src/ui/model/charts.ts'
 import { slotsOf, taskListPauseMs, updateSteps } from '../../src/ui/model/slots.ts'

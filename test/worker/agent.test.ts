@@ -1,7 +1,7 @@
 // What the agent does with assignments, and with managers and engines that fail.
 
 import t from 'tap'
-import { type Assigned, SESSION_CLOSE } from '../../src/api/dispatcher.ts'
+import { type Assigned, SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { timedOut } from '../../src/lib/net/tls.ts'

@@ -3,7 +3,7 @@
 import { mkdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { EMPTY_FOLDER } from '../../src/api/bind-sources.ts'
+import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
 import {
   BindContents,
   MAX_COMPARED_BYTES,

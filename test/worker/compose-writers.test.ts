@@ -1,10 +1,10 @@
 // Which containers of Docker Compose a worker reports as second writers.
 
 import t from 'tap'
-import { validKey } from '../../src/api/compose-key.ts'
 import type { Task } from '../../src/api/objects.ts'
+import { validKey } from '../../src/api/projects/compose-key.ts'
 import type { MountSpec } from '../../src/api/spec.ts'
-import { STACK_LABEL } from '../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import type { ComposeContainer } from '../../src/worker/executor.ts'
 import { describeComposeWriters } from '../../src/worker/volumes/compose-writers.ts'
 import { makeTask } from './task-factory.ts'

@@ -1,8 +1,8 @@
 // The log stream of a container with a terminal, split into messages, and the output of `--details`.
 
 import t from 'tap'
-import { DETAILS_FRAME } from '../../src/api/dispatcher.ts'
 import { encodeFrame, FrameReader, lineStyler, STREAM } from '../../src/api/logs/log-frames.ts'
+import { DETAILS_FRAME } from '../../src/api/messages/dispatcher.ts'
 import { ttyMessages } from '../../src/worker/docker/container-logs.ts'
 
 const timestamp = (number: number) => `2026-12-18T23:56:10.14362642${number}Z `

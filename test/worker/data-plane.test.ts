@@ -1,8 +1,8 @@
 // How a worker passes the managers' records to the data plane, and how a task drains before its stop signal.
 
 import t from 'tap'
-import type { OverlayEndpoint } from '../../src/api/data-plane.ts'
-import type { Assigned } from '../../src/api/dispatcher.ts'
+import type { Assigned } from '../../src/api/messages/dispatcher.ts'
+import type { OverlayEndpoint } from '../../src/api/networks/data-plane.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { AssignedTask } from '../../src/api/worker-task.ts'
 import { errorCode } from '../../src/lib/errors.ts'

@@ -8,8 +8,8 @@ import {
   type ManagerMessage,
   type StreamFrame,
   type WorkerMessage,
-} from '../../src/api/dispatcher.ts'
-import type { ManagerAddress } from '../../src/api/manager-address.ts'
+} from '../../src/api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
 import type { TaskStatus } from '../../src/api/objects.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { type CloseInfo, type Connection, RELAY_PATH } from '../../src/lib/net/connection.ts'

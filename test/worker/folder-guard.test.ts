@@ -1,7 +1,7 @@
 // When a node records the digest of a database's folder, and when it erases that record.
 
 import t from 'tap'
-import { DIGEST_WITHIN_MS } from '../../src/api/bind-sources.ts'
+import { DIGEST_WITHIN_MS } from '../../src/api/mounts/bind-sources.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
 import { sleep } from '../../src/lib/time/clock.ts'

@@ -1,8 +1,8 @@
 // What a worker does about a missing image if its leader is old, or its task ends. test/sim/subsystems/image-simulation.ts has the rest.
 
 import t from 'tap'
-import type { WorkerMessage } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import type { WorkerMessage } from '../../src/api/messages/dispatcher.ts'
 import { ImageRequests } from '../../src/worker/images/image-requests.ts'
 
 t.test('an older leader gets no request, and the task names the cause', async (t) => {

@@ -2,9 +2,9 @@
 
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
-import { exclusionOf } from '../../src/api/restart-exclusions.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import type { MountSpec, TaskSpec } from '../../src/api/spec.ts'
+import { exclusionOf } from '../../src/api/tasks/restart-exclusions.ts'
 import { firstLineage } from '../../src/api/volumes/lineage.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'

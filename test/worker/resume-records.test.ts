@@ -1,7 +1,7 @@
 // What a worker stores to resume its tasks, while its assignments are older than its session.
 
 import t from 'tap'
-import type { Assigned } from '../../src/api/dispatcher.ts'
+import type { Assigned } from '../../src/api/messages/dispatcher.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { ResumeRecords } from '../../src/worker/storage/resume-records.ts'

@@ -1,10 +1,10 @@
 // With the cluster's label, a worker that finds no leader after a boot starts the tasks that it was running.
 
 import t from 'tap'
-import { DEPENDS_ON_LABEL } from '../../src/api/depends-on.ts'
-import type { Assigned } from '../../src/api/dispatcher.ts'
+import type { Assigned } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { BindSourceStates, ContainerSpec, TaskSpec } from '../../src/api/spec.ts'
+import { DEPENDS_ON_LABEL } from '../../src/api/stacks/depends-on.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import type { Dialer } from '../../src/lib/net/connection.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'

@@ -1,7 +1,7 @@
 // Both ends of standby connections: a real agent, and managers that the test controls apart from their `Standbys`.
 
 import t from 'tap'
-import { type Assigned, DISPATCHER_PROTOCOL_VERSION, STANDBY_CALL } from '../../src/api/dispatcher.ts'
+import { type Assigned, DISPATCHER_PROTOCOL_VERSION, STANDBY_CALL } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { encode } from '../../src/lib/encoding/codec.ts'
 import { world } from './agent-world.ts'

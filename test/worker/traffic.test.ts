@@ -2,11 +2,11 @@
 
 import t from 'tap'
 import { serves } from '../../src/api/convergence/slot-task.ts'
-import type { Assigned } from '../../src/api/dispatcher.ts'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import type { Assigned } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
-import { workerNeed } from '../../src/api/worker-needs.ts'
+import { workerNeed } from '../../src/manager/tasks/worker-needs.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { listenWait } from '../../src/worker/tasks/listen-wait.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'

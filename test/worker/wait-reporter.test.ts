@@ -1,7 +1,7 @@
 // What a worker tells the managers about a task that it holds back.
 
 import t from 'tap'
-import type { Assigned } from '../../src/api/dispatcher.ts'
+import type { Assigned } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import { world } from './agent-world.ts'

@@ -2,7 +2,7 @@
 // lost nodes do not.
 
 import { parseTime } from '../../lib/time/clock.ts'
-import { specsEqual } from '../spec-equality.ts'
+import { specsEqual } from '../specs/spec-equality.ts'
 import { exitMeaning, exitsOnPurpose } from './exit-meaning.ts'
 import { followsLostNode, isMisplaced, wasNeverHealthy } from './older-texts.ts'
 import { hasExited, type SlotTask, startMs } from './slot-task.ts'

@@ -1,7 +1,7 @@
 // Tells whether a later spec of a service still has what an update has changed in its tasks.
 
 import type { ServiceSpec } from '../spec.ts'
-import { isRecord, specsEqual } from '../spec-equality.ts'
+import { isRecord, specsEqual } from '../specs/spec-equality.ts'
 
 /** Lists that are one value. All others are sets, to which a later update may add. */
 const COMMAND_LINES: ReadonlySet<string> = new Set(['Command', 'Args', 'Test'])

@@ -1,10 +1,10 @@
 // The only module that parses message texts. Docker and older versions of swarmd send only a message, so each function prefers the typed
 // field and falls back to the text. The patterns match what released programs write: do not update them when our wording changes.
 
-import type { ServiceJson } from '../docker-json.ts'
 import type { TaskOrigin, TaskStatus, UpdateProgress } from '../objects.ts'
 import { type AwaitedService, type TaskWait, UNTIL_WORDS } from '../observe/task-wait.ts'
 import type { ReleaseStepJson } from '../releases/json.ts'
+import type { ServiceJson } from '../responses/docker-json.ts'
 import type { VolumeJson } from '../volumes/json.ts'
 
 export interface UpdateWait {

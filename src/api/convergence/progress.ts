@@ -3,7 +3,7 @@
 // slot between readings, and does no input or output.
 
 import { groupBy } from '../../lib/collections/group-by.ts'
-import type { ServiceJson, TaskJson } from '../docker-json.ts'
+import type { ServiceJson, TaskJson } from '../responses/docker-json.ts'
 import { slotCondition } from './slot-condition.ts'
 import { errorOf, hasEnded, isLive, isServingOrDone, newestFirst, type Slot } from './slot-state.ts'
 import { slotTask } from './slot-task.ts'

@@ -1,9 +1,9 @@
 // What the condition of a slot means for a command or a release that waits for its service.
 
 import { parseTime } from '../../lib/time/clock.ts'
-import type { TaskJson } from '../docker-json.ts'
 import { hasJobMode } from '../object-facts.ts'
 import { withCause } from '../observe/task-cause.ts'
+import type { TaskJson } from '../responses/docker-json.ts'
 import type { ServiceSpec } from '../spec.ts'
 import { type ExitMeaning, exitMeaning } from './exit-meaning.ts'
 import { RECOVERY_MS } from './failure-series.ts'

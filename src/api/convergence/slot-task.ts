@@ -1,9 +1,9 @@
 // The fields of a task that slot-condition.ts reads. A stored task has them all; a task from the API must be converted.
 
 import { parseTime } from '../../lib/time/clock.ts'
-import type { TaskJson } from '../docker-json.ts'
 import type { Task, TaskStatus } from '../objects.ts'
 import { withCause } from '../observe/task-cause.ts'
+import type { TaskJson } from '../responses/docker-json.ts'
 import { compareTaskStates } from '../spec.ts'
 
 export interface SlotTask

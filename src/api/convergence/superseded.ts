@@ -1,6 +1,6 @@
 // Tells a failure that still explains the state of a service from one that only its task history remembers.
 
-import { specsEqual } from '../spec-equality.ts'
+import { specsEqual } from '../specs/spec-equality.ts'
 import { oldestFirst, type SlotTask } from './slot-task.ts'
 
 /**

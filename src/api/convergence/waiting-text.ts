@@ -1,7 +1,7 @@
 // The words for a task's wait in a client, which has only the API's answer.
 
-import type { TaskJson } from '../docker-json.ts'
 import { replacesError, type TaskWait, waitLine } from '../observe/task-wait.ts'
+import type { TaskJson } from '../responses/docker-json.ts'
 
 /** The task's wait, unless its error or its cause says the same in more detail. */
 export function unsaidWait({ Status: { Wait, Err, Cause } }: TaskJson): TaskWait | undefined {

@@ -1,7 +1,7 @@
 // Finds the mount that holds a directory of a container.
 
 import { posix } from 'node:path'
-import { isWithin } from '../bind-sources.ts'
+import { isWithin } from '../mounts/bind-sources.ts'
 import type { MountSpec } from '../spec.ts'
 
 export interface DataPlace {

@@ -1,8 +1,8 @@
 // The bind source in which a database server keeps its data.
 
 import { posix } from 'node:path'
-import { type BindSource, bindSources, MAX_BIND_SOURCE_LENGTH } from '../bind-sources.ts'
-import { mountAt, type SlotSpec } from '../data-mounts.ts'
+import { type BindSource, bindSources, MAX_BIND_SOURCE_LENGTH } from '../mounts/bind-sources.ts'
+import { mountAt, type SlotSpec } from '../mounts/data-mounts.ts'
 import type { Task } from '../objects.ts'
 import type { DataPlace } from './place.ts'
 import { databaseLabel, databaseRole } from './role.ts'

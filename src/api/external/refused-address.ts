@@ -2,7 +2,7 @@
 // this about an address in the label, and nodes about every address that a name resolves to.
 
 import { containsAddress, type IpAddress, parseCidr } from '../../lib/ip/cidr.ts'
-import type { NodeRanges } from '../node-ranges.ts'
+import type { NodeRanges } from '../networks/node-ranges.ts'
 
 export interface NamedSubnet {
   /** CIDR */

@@ -4,7 +4,7 @@ import { tryJson } from '../../lib/encoding/try-json.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { LIMITS } from '../limits.ts'
-import { isRecord } from '../spec-equality.ts'
+import { isRecord } from '../specs/spec-equality.ts'
 
 type JsonObject = Readonly<Record<string, unknown>>
 

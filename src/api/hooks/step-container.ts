@@ -1,5 +1,5 @@
-import { variableOf } from '../secret-variables.ts'
 import type { ContainerSpec, MountSpec } from '../spec.ts'
+import { variableOf } from '../specs/secret-variables.ts'
 import type { PreStartStep } from './pre-start.ts'
 
 /**

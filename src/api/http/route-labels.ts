@@ -17,7 +17,7 @@ import { HTTP_LABEL, ROUTE_HEADERS, ROUTE_OPTIONS, ROUTES } from '../settings/ro
 import { settingValue, type ValueOf } from '../settings/setting.ts'
 import { isRouteOption, settingOf } from '../settings/table.ts'
 import type { Labels } from '../spec.ts'
-import { STACK_LABEL } from '../stack-plan.ts'
+import { STACK_LABEL } from '../stacks/stack-plan.ts'
 
 export const STICKY_COOKIE = 'swarmctl_task'
 

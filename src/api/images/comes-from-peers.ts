@@ -1,6 +1,6 @@
 // Decides which missing images a node fetches from other nodes even if the registry is reachable.
 
-import type { PullPolicy } from '../service-labels.ts'
+import type { PullPolicy } from '../services/service-labels.ts'
 import { parseBuiltImage } from './built-image.ts'
 
 /**

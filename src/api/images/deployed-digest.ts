@@ -1,7 +1,7 @@
 // Keeps a service on its deployed digest if the registry is down. With only the tag in the new spec, an update would replace all tasks, and
 // no node could pull the image for the new ones.
 
-import { pullPolicy } from '../service-labels.ts'
+import { pullPolicy } from '../services/service-labels.ts'
 import type { ServiceSpec } from '../spec.ts'
 
 /** What an engine says about one of its images. */

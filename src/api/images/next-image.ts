@@ -1,12 +1,12 @@
 // During an update, the nodes of a service's outdated tasks fetch the new image before those tasks are replaced.
 
-import { externalHost } from '../external-host.ts'
 import { LEVELS } from '../feature-levels.ts'
-import type { ProjectService } from '../moved-image-volumes.ts'
+import type { ProjectService } from '../mounts/moved-image-volumes.ts'
 import type { Node, Service, Task } from '../objects.ts'
-import { paddedLogin } from '../registry-login.ts'
-import { type PullPolicy, pullPolicy } from '../service-labels.ts'
+import { externalHost } from '../services/external-host.ts'
+import { type PullPolicy, pullPolicy } from '../services/service-labels.ts'
 import { isToRun } from '../spec.ts'
+import { paddedLogin } from './registry-login.ts'
 
 /** All that a node needs to get the image of a service. */
 export interface WantedImage {

@@ -4,7 +4,7 @@
 import { heldPorts, heldVirtualIps, portKey } from '../object-facts.ts'
 import type { Node, Service, Task, Volume } from '../objects.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
-import { STACK_LABEL } from '../stack-plan.ts'
+import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { KEPT_LABEL } from '../volumes/labels.ts'
 
 /** the group of the services that have a template in the name of a volume */

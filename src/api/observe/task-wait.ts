@@ -3,7 +3,7 @@
 import { countText } from '../../lib/text/count-text.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import type { DependencyCondition } from '../depends-on.ts'
+import type { DependencyCondition } from '../stacks/depends-on.ts'
 
 export type TaskWait = (SchedulerWait | DerivedWait | WorkerWait) & {
   /** when the wait ends at the latest (RFC 3339); absent if it has no limit */

@@ -1,7 +1,7 @@
 // How two releases of a stack differ.
 
 import { compareText } from '../../lib/text/compare-text.ts'
-import { diffSpecs, type FieldChange } from '../spec-diff.ts'
+import { diffSpecs, type FieldChange } from '../specs/spec-diff.ts'
 import type { ReleaseJson } from './json.ts'
 
 export interface ServiceDiff {

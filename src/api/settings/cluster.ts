@@ -3,7 +3,6 @@
 import { isAgeRecipient } from '../../lib/crypto/age-recipient.ts'
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
 import { overlaps, parseCidr } from '../../lib/ip/cidr.ts'
-import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from '../defaults.ts'
 import { LEVELS } from '../feature-levels.ts'
 import {
   DEFAULT_NODE_RANGES,
@@ -19,7 +18,8 @@ import {
   type ReservedRange,
   subnetWithin,
   UNROUTED_SPACE,
-} from '../node-ranges.ts'
+} from '../networks/node-ranges.ts'
+import { DEFAULT_INGRESS_SUBNET, INGRESS_PREFIX_MAX } from '../validation/defaults.ts'
 import { durationFrom, flag, formatOf, numberFrom, oneOf, textThat } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 

@@ -1,7 +1,7 @@
 // Parsers for the values of the labels in containers.ts. Each parser returns undefined for an invalid value.
 
 import { tryJson } from '../../lib/encoding/try-json.ts'
-import { isRecord } from '../spec-equality.ts'
+import { isRecord } from '../specs/spec-equality.ts'
 
 /**
  * Fields that a label sets in the body of the engine's POST /containers/create. `config` contains fields of the top

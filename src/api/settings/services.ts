@@ -2,11 +2,8 @@
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
-import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../depends-on.ts'
-import { exposedKeys } from '../exposed-keys.ts'
 import { MAX_HOST_LENGTH, parseExternalHost } from '../external/host.ts'
 import { LEVELS } from '../feature-levels.ts'
-import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../former-hostnames.ts'
 import { PRE_START_LABEL, parsePreStart, preStartSteps } from '../hooks/pre-start.ts'
 import {
   COMMAND_HOOKS,
@@ -16,11 +13,19 @@ import {
   parseCommandHooks,
 } from '../hooks/task-hooks.ts'
 import { LIMITS } from '../limits.ts'
-import { MAX_ADDRESSES, PUBLISH_LABEL_PREFIX, publishProblem, TARGET_LABEL_PREFIX } from '../publish-addresses.ts'
+import { exposedKeys } from '../networks/exposed-keys.ts'
+import {
+  MAX_ADDRESSES,
+  PUBLISH_LABEL_PREFIX,
+  publishProblem,
+  TARGET_LABEL_PREFIX,
+} from '../networks/publish-addresses.ts'
+import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../networks/static-addresses.ts'
 import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
 import { stacksProblem } from '../rbac/user-json.ts'
-import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../static-addresses.ts'
+import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../stacks/depends-on.ts'
+import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../stacks/former-hostnames.ts'
 import { flag, formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 

@@ -1,9 +1,14 @@
 // The labels and driver options that swarmd and swarmctl write themselves.
 
 import { LEVELS } from '../feature-levels.ts'
-import { FILLED_FROM_LABEL, IMAGE_VOLUME_LABEL, PROJECT_NODE_LABEL, PROJECT_PATH_LABEL } from '../project-files.ts'
-import { ACCESS_LABEL_PREFIX } from '../remote-access.ts'
-import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stack-plan.ts'
+import { ACCESS_LABEL_PREFIX } from '../rbac/remote-access.ts'
+import {
+  FILLED_FROM_LABEL,
+  IMAGE_VOLUME_LABEL,
+  PROJECT_NODE_LABEL,
+  PROJECT_PATH_LABEL,
+} from '../stacks/project-files.ts'
+import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stacks/stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
 import { rowMaker, type Scope, type Setting } from './setting.ts'
 

@@ -7,7 +7,7 @@ import { outlineJson } from '../../lib/encoding/json-outline.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { LIMITS } from '../limits.ts'
-import { isRecord } from '../spec-equality.ts'
+import { isRecord } from '../specs/spec-equality.ts'
 
 /** Decodes a JSON value; undefined for null, and for the empty values that Go omits. `path` is the value's position, for errors. */
 export type Decoder<T> = (value: unknown, path: string) => T | undefined

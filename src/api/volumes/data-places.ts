@@ -3,8 +3,8 @@
 import { resolve } from 'node:path/posix'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { packedMounts } from '../project-files.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
+import { packedMounts } from '../stacks/project-files.ts'
 import type { VolumeJson } from './json.ts'
 import { firstVolumeName } from './project-names.ts'
 

@@ -2,8 +2,8 @@
 // The record moves with the data: a move changes its node in one transaction. Same-named volumes on different nodes have separate records.
 
 import type { VolumeBackup } from '../backups/records.ts'
-import type { DatedHostname } from '../former-hostnames.ts'
 import type { Labels } from '../spec.ts'
+import type { DatedHostname } from '../stacks/former-hostnames.ts'
 import type { Lineage, Reached } from './lineage.ts'
 import type { VolumeRestore, VolumeRestored } from './restore.ts'
 

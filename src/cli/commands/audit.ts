@@ -3,7 +3,7 @@
 
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { type AuditedObject, type AuditLine, isRollback, OUTCOMES, shortPath } from '../../api/audit.ts'
+import { type AuditedObject, type AuditLine, isRollback, OUTCOMES, shortPath } from '../../api/cluster/audit.ts'
 import { wordOf } from '../../api/routes/route-values.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import type { Command, Context } from '../command.ts'

@@ -1,8 +1,8 @@
 // Reads a backup file on this machine, opens it with its key and checks it.
 
 import { statSync } from 'node:fs'
-import { type Backup, readBackup } from '../../api/backup-archive.ts'
 import { openStateIdentity } from '../../api/backups/state-keys.ts'
+import { type Backup, readBackup } from '../../api/kinds/backup-archive.ts'
 import { openAgeFile } from '../../lib/crypto/age-file.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'

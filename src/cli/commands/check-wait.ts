@@ -1,8 +1,8 @@
 // How much a command's own timeout grows while a task of `up` may be ready, but waits for its health check.
 
-import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
-import { CHECK_WAIT_MAX_MS } from '../../api/early-health.ts'
-import { firstStartMs } from '../../api/service-labels.ts'
+import type { ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
+import { firstStartMs } from '../../api/services/service-labels.ts'
+import { CHECK_WAIT_MAX_MS } from '../../api/tasks/early-health.ts'
 
 /** If a service sets no interval, its image may set any. */
 export function longestCheckWaitMs(services: readonly ServiceJson[], tasks: readonly TaskJson[]): number {

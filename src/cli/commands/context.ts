@@ -5,14 +5,14 @@
 import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
-import { ADMIN } from '../../api/rbac/rights.ts'
-import { rightsFromJson, rightsJson, type UserJson } from '../../api/rbac/user-json.ts'
 import {
   type AccessJson,
   type AccessRequestJson,
   type GrantedAccessJson,
   nameProblem,
-} from '../../api/remote-access.ts'
+} from '../../api/rbac/remote-access.ts'
+import { ADMIN } from '../../api/rbac/rights.ts'
+import { rightsFromJson, rightsJson, type UserJson } from '../../api/rbac/user-json.ts'
 import { createKey, createRequest } from '../../lib/crypto/x509.ts'
 import { readTar } from '../../lib/encoding/read-tar.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'

@@ -1,7 +1,7 @@
 // Tells whether the traffic between nodes is encrypted, after a command that may have changed that.
 
-import type { EncryptionJson } from '../../api/cluster-encryption.ts'
-import type { NetworkCheckJson } from '../../api/network-check.ts'
+import type { EncryptionJson } from '../../api/networks/cluster-encryption.ts'
+import type { NetworkCheckJson } from '../../api/networks/network-check.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { poll } from '../../lib/async/poll.ts'
 import type { Context } from '../command.ts'

@@ -3,7 +3,7 @@
 
 import type { NodeStatusJson, NodeTaskJson } from '../../api/observe/own-restarts.ts'
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { shellText } from '../../lib/text/shell-text.ts'

@@ -1,9 +1,9 @@
 // `swarmctl image push` copies an image from the manager's machine to the nodes that lack it. No registry is needed.
 
 import { createInterface } from 'node:readline'
-import type { ServiceJson } from '../../api/docker-json.ts'
 import type { PushLine } from '../../api/images/json.ts'
-import { pullPolicy } from '../../api/service-labels.ts'
+import type { ServiceJson } from '../../api/responses/docker-json.ts'
+import { pullPolicy } from '../../api/services/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'

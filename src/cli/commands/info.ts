@@ -1,6 +1,6 @@
 // `swarmctl info` shows the daemon's machine and the swarm in the layout of `docker info`.
 
-import type { InfoJson } from '../../api/docker-json.ts'
+import type { InfoJson } from '../../api/responses/docker-json.ts'
 import { bytesSize, humanDuration } from '../../lib/go-text/units.ts'
 import { VERSION } from '../../lib/version.ts'
 import type { Command, Context } from '../command.ts'

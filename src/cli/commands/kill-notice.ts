@@ -1,8 +1,8 @@
 // Tells the user, at the end of a deployment, which of the old tasks had to be killed after their grace period. The deployment's result
 // does not depend on it, so a request that fails here is ignored.
 
-import type { TaskJson } from '../../api/docker-json.ts'
 import { type ForcedStop, forcedStopLines } from '../../api/observe/forced-stop.ts'
+import type { TaskJson } from '../../api/responses/docker-json.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printable } from '../../lib/text/escape-units.ts'

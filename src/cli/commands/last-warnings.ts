@@ -1,6 +1,6 @@
 // Holds back warnings about data until the end of a command, because nobody reads a line in the middle of a deployment.
 
-import { emptyReplicasWarning } from '../../api/empty-replicas-text.ts'
+import { emptyReplicasWarning } from '../../api/database/empty-replicas-text.ts'
 import type { Context } from '../command.ts'
 
 /** The texts that a command prints at its end. */

@@ -1,6 +1,6 @@
 // `swarmctl network check` tests the connection between each pair of nodes on each overlay network.
 
-import type { NetworkCheckJson, NetworkProbeJson } from '../../api/network-check.ts'
+import type { NetworkCheckJson, NetworkProbeJson } from '../../api/networks/network-check.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { Context } from '../command.ts'

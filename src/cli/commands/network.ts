@@ -1,6 +1,6 @@
 // The commands of `swarmctl network`.
 
-import type { NetworkJson } from '../../api/docker-json.ts'
+import type { NetworkJson } from '../../api/responses/docker-json.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'

@@ -6,7 +6,7 @@ import {
   blockersText,
   type DrainJson,
   lastingBlockers,
-} from '../../api/retirement.ts'
+} from '../../api/volumes/retirement.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'

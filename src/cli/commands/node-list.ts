@@ -1,7 +1,7 @@
 // `swarmctl node ls`.
 
-import { spaceLeftText } from '../../api/disk-pressure.ts'
-import type { InfoJson, NodeJson } from '../../api/docker-json.ts'
+import { spaceLeftText } from '../../api/nodes/disk-pressure.ts'
+import type { InfoJson, NodeJson } from '../../api/responses/docker-json.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import type { Command, Context } from '../command.ts'
 import { type Flags, filterFlag, formatFlag, quietFlag } from '../line/flags.ts'

@@ -1,6 +1,6 @@
 // Removes a node, for `node rm` and `cluster remove`, and says what that has set in motion.
 
-import { NOTES_HEADER, type NodeRemovalJson } from '../../api/retirement.ts'
+import { NOTES_HEADER, type NodeRemovalJson } from '../../api/volumes/retirement.ts'
 import type { Context } from '../command.ts'
 import { retire } from './retirement-wait.ts'
 

@@ -1,6 +1,6 @@
 // The commands of `swarmctl node`.
 
-import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
+import type { NodeJson, TaskJson } from '../../api/responses/docker-json.ts'
 import type { NodeSpec } from '../../api/spec.ts'
 import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'

@@ -1,15 +1,15 @@
 // `swarmctl notify` manages the channels through which the cluster reports its problems.
 
+import { CHANNEL_TYPES } from '../../api/notify/records.ts'
+import { stackList } from '../../api/rbac/socket-role.ts'
 import {
   type ChannelJson,
   type ChannelSpecJson,
   type MuteJson,
   SEVERITIES,
   type TestJson,
-} from '../../api/channel-json.ts'
-import { CHANNEL_TYPES } from '../../api/notify/records.ts'
-import { stackList } from '../../api/rbac/socket-role.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+} from '../../api/responses/channel-json.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { parseTime } from '../../lib/time/clock.ts'

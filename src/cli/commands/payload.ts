@@ -1,6 +1,6 @@
 // The commands of `swarmctl secret` and `swarmctl config`, which differ only in details.
 
-import type { SecretJson } from '../../api/docker-json.ts'
+import type { SecretJson } from '../../api/responses/docker-json.ts'
 import { jsonItems } from '../../lib/encoding/json-items.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileStart, readStreamStart } from '../../lib/files/read-file.ts'

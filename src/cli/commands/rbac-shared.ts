@@ -1,7 +1,7 @@
 // Texts and warnings about users and their rights, for `swarmctl user`, `swarmctl context` and the restore of a cluster.
 
-import type { NodeJson } from '../../api/docker-json.ts'
 import type { AccessState, RightsJson, UserJson } from '../../api/rbac/user-json.ts'
+import type { NodeJson } from '../../api/responses/docker-json.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'

@@ -1,7 +1,7 @@
 // `swarmctl service rebalance` and `swarmctl node rebalance` show which tasks would move, or move them and show the
 // progress.
 
-import type { RebalancePlanJson, RebalanceRequestJson, RebalanceStatusJson } from '../../api/rebalance.ts'
+import type { RebalancePlanJson, RebalanceRequestJson, RebalanceStatusJson } from '../../api/responses/rebalance.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { countText } from '../../lib/text/count-text.ts'

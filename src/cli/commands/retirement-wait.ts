@@ -1,7 +1,7 @@
 // The daemon delays its answer to `swarm leave` and `node rm` while volumes move. Meanwhile these commands print what they wait for, and
 // cancel the request if there is no progress.
 
-import { type BlockerJson, blockersProgress, blockersText } from '../../api/retirement.ts'
+import { type BlockerJson, blockersProgress, blockersText } from '../../api/volumes/retirement.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'

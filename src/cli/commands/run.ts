@@ -1,7 +1,7 @@
 // `swarmctl run` runs a one-off command in a new container of a service.
 
 import type { Duplex } from 'node:stream'
-import { ONE_OFF_RENEW_MS, type OneOffJson, type OneOffOutputJson, type OneOffRequest } from '../../api/one-off.ts'
+import { ONE_OFF_RENEW_MS, type OneOffJson, type OneOffOutputJson, type OneOffRequest } from '../../api/jobs/one-off.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode } from '../../lib/errors.ts'

@@ -2,11 +2,11 @@
 
 import { isWanted, slotTask } from '../../api/convergence/slot-task.ts'
 import { unsaidWait } from '../../api/convergence/waiting-text.ts'
-import type { TaskJson } from '../../api/docker-json.ts'
+import { publishedTexts } from '../../api/networks/publish-addresses.ts'
 import { withForcedStop } from '../../api/observe/forced-stop.ts'
 import { causeLine, withCause } from '../../api/observe/task-cause.ts'
 import { waitLine } from '../../api/observe/task-wait.ts'
-import { publishedTexts } from '../../api/publish-addresses.ts'
+import type { TaskJson } from '../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'

@@ -1,11 +1,11 @@
 // Waits until the tasks of a removed stack, or of a service without replicas, have stopped. The user's next command can then use their
 // volumes, ports and networks.
 
-import { DEFAULT_STOP_GRACE_NS } from '../../api/defaults.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
-import { drainTimeMs } from '../../api/service-labels.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
+import { drainTimeMs } from '../../api/services/service-labels.ts'
 import type { Labels, TaskSpec } from '../../api/spec.ts'
+import { DEFAULT_STOP_GRACE_NS } from '../../api/validation/defaults.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { NoProgressTimer, noProgressText } from '../../lib/time/no-progress.ts'
 import type { Context } from '../command.ts'

@@ -1,9 +1,9 @@
 // `swarmctl why` explains the state of a task, a service or a node: the managers' latest decision, what they wait for,
 // and the history.
 
-import type { ServiceJson } from '../../api/docker-json.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
-import type { WhyEventJson, WhyJson, WhyPlacementJson } from '../../api/why.ts'
+import type { WhyEventJson, WhyJson, WhyPlacementJson } from '../../api/observe/why.ts'
+import type { ServiceJson } from '../../api/responses/docker-json.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { suggestionList, suggestions } from '../../lib/text/suggest.ts'
 import { parseTime } from '../../lib/time/clock.ts'

@@ -1,11 +1,11 @@
 // Converts the published addresses, the fixed addresses and the pull policy of a service to labels, because Swarm's API
 // has no fields for them.
 
-import { labelOfPort } from '../../api/publish-addresses.ts'
+import { labelOfPort } from '../../api/networks/publish-addresses.ts'
+import { staticAddressLabel } from '../../api/networks/static-addresses.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { valueProblem } from '../../api/settings/setting.ts'
 import type { Labels, PortConfig } from '../../api/spec.ts'
-import { staticAddressLabel } from '../../api/static-addresses.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { hostAddresses, type Publication, portsOf, publishLabels } from '../ports.ts'

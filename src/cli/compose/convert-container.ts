@@ -1,10 +1,10 @@
 // Swarm's API has no fields for some container settings. This file converts them to labels of the service, which the
-// nodes apply (api/container-labels.ts, api/depends-on.ts).
+// nodes apply (api/services/container-labels.ts, api/stacks/depends-on.ts).
 
-import { containerLabel, containerOptionProblem } from '../../api/container-labels.ts'
-import { DEPENDS_ON_LABEL, type DependencyCondition, dependsOnText } from '../../api/depends-on.ts'
+import { containerLabel, containerOptionProblem } from '../../api/services/container-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
+import { DEPENDS_ON_LABEL, type DependencyCondition, dependsOnText } from '../../api/stacks/depends-on.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'

@@ -1,8 +1,8 @@
 // Converts networks, secrets and configs of a stack to requests of the API.
 
 import { LIMITS } from '../../api/limits.ts'
-import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../api/object-checks.ts'
 import type { ConfigSpec, Labels, SecretSpec } from '../../api/spec.ts'
+import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../api/validation/object-checks.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { isPipe, readRepeatably } from '../line/text-file.ts'
 import { compact, located } from './fields.ts'

@@ -15,7 +15,7 @@ import type {
   ServiceSpec,
   UpdateConfig,
 } from '../../api/spec.ts'
-import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
+import { STACK_IMAGE_LABEL } from '../../api/stacks/stack-plan.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { cut, ValueError } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

@@ -1,4 +1,4 @@
-import { externalHost } from '../../api/external-host.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceModel } from './model.ts'
 import { stackLabels } from './names.ts'
 

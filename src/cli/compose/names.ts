@@ -1,6 +1,6 @@
 // Names and labels of a stack's objects.
 
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 
 export const scopedName = (stack: string, name: string): string => `${stack}_${name}`
 

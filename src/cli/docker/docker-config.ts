@@ -3,7 +3,7 @@
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import type { RegistryLogin } from '../../api/registry-login.ts'
+import type { RegistryLogin } from '../../api/images/registry-login.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { corruptBase64At } from '../../lib/go-text/base64.ts'

@@ -1,6 +1,6 @@
 // Converts between the ids and the names of nodes and services. Listings and logs show the id of an object that is gone or cannot be read.
 
-import type { InfoJson, NodeJson } from '../../api/docker-json.ts'
+import type { InfoJson, NodeJson } from '../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type ApiClient, DaemonError } from './client.ts'

@@ -1,7 +1,7 @@
 // Reads the small JSON files of contexts, which another program or an editor may have damaged.
 
 import { readFileSync } from 'node:fs'
-import { isRecord } from '../../api/spec-equality.ts'
+import { isRecord } from '../../api/specs/spec-equality.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 
 /** The object has no fields if the file is absent, cannot be read or holds no JSON object. */

@@ -5,7 +5,7 @@ import { fingerprint, type ImageContent, inspectedContent } from '../../api/imag
 import type { BuildPlatformsJson } from '../../api/images/json.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_IMAGE_LABEL } from '../../api/stack-plan.ts'
+import { STACK_IMAGE_LABEL } from '../../api/stacks/stack-plan.ts'
 import { SystemRandom } from '../../lib/random.ts'
 import type { Context } from '../command.ts'
 import type { ComposeModel, ServiceModel } from '../compose/model.ts'

@@ -1,7 +1,7 @@
 // `--build` for a whole stack. All services are built before the first image is sent, so a failed build changes nothing.
 
 import { builtRepository } from '../../api/images/built-image.ts'
-import type { WantedService } from '../../api/stack-plan.ts'
+import type { WantedService } from '../../api/stacks/stack-plan.ts'
 import type { Context } from '../command.ts'
 import type { ComposeModel, ServiceModel } from '../compose/model.ts'
 import { scopedName } from '../compose/names.ts'

@@ -5,7 +5,7 @@ import type { WebSocket } from 'ws'
 import { LIMITS } from '../../api/limits.ts'
 import { type PageAction, PLAN_CHOICES } from '../../api/page/actions.ts'
 import type { PageRequest, StreamEnd, StreamStart, TerminalSize } from '../../api/page/protocol.ts'
-import { isRecord } from '../../api/spec-equality.ts'
+import { isRecord } from '../../api/specs/spec-equality.ts'
 import { CliError } from '../line/cli-error.ts'
 
 /** With more unread messages than this, the socket is not read any further. */

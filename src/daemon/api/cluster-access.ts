@@ -1,20 +1,20 @@
 // All that the API server needs from the rest of the daemon. Each group of routes names only the parts that it uses.
 //
-// Errors are CodedErrors, whose codes src/api/error-status.ts maps to HTTP statuses. Users see the message, so it is Docker's text if
+// Errors are CodedErrors, whose codes src/api/responses/error-status.ts maps to HTTP statuses. Users see the message, so it is Docker's text if
 // Docker has one.
 
 import type { ClientRequest, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
-import type { DiskPressure } from '../../api/disk-pressure.ts'
-import type { AttachmentRequest, KeptLogsRequest } from '../../api/dispatcher.ts'
 import type { AccessQuery } from '../../api/http/access-log.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
-import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
+import type { AttachmentRequest, KeptLogsRequest } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
+import type { ProbeAnswer, ProbeRequest } from '../../api/networks/network-check.ts'
+import type { DiskPressure } from '../../api/nodes/disk-pressure.ts'
 import type { Task } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
 import type { UsageQuery } from '../../api/observe/usage-report.ts'
-import type { BlockerJson } from '../../api/retirement.ts'
+import type { BlockerJson } from '../../api/volumes/retirement.ts'
 import type { ExternalSigner } from '../../manager/ca/external-ca.ts'
 import type { VolumeLoops } from '../../manager/control/volumes/volume-maintenance.ts'
 import type { StoreView } from '../../manager/store/types.ts'

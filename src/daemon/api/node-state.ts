@@ -1,6 +1,6 @@
 // This node's state in a cluster, and Docker's errors for a node that is not a manager.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ManagerObservation } from '../../manager/render/render.ts'
 import type { Proposer, StoreEvent, StoreView } from '../../manager/store/types.ts'

@@ -1,10 +1,10 @@
 // /_ping, /version, /info and /events: the engine's answers, with information about the cluster added. A restricted caller gets only the
 // cluster's part.
 
-import { taskSocketOf } from '../../api/cluster-settings.ts'
-import { type DiskPressure, pressureText } from '../../api/disk-pressure.ts'
+import { type DiskPressure, pressureText } from '../../api/nodes/disk-pressure.ts'
 import { CLUSTER_HEADER, NO_LEADER_HEADER } from '../../api/rbac/api-address.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
+import { taskSocketOf } from '../../api/settings/cluster-settings.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { encodeClusterInfo } from '../../manager/render/render.ts'
 import { NEWEST_MINOR, OLDEST_MINOR, versionText } from '../engine/api-version.ts'

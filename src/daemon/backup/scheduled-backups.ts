@@ -2,7 +2,7 @@
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type BackupSettings, backupSettings } from '../../api/cluster-settings.ts'
+import { type BackupSettings, backupSettings } from '../../api/settings/cluster-settings.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { makeFolderDurably, writeFileDurably } from '../../lib/files/durable-file.ts'
 import { namesIn } from '../../lib/files/names-in.ts'

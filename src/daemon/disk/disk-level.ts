@@ -1,6 +1,6 @@
 // Decides when a disk counts as full. A disk stays full until its free space is well above the limit, so that the state does not flap.
 
-import type { DiskPressure } from '../../api/disk-pressure.ts'
+import type { DiskPressure } from '../../api/nodes/disk-pressure.ts'
 import type { DiskJson } from '../../api/observe/usage.ts'
 
 export interface DiskSpace {

@@ -2,7 +2,7 @@
 // when a disk counts as full.
 
 import { stat, statfs } from 'node:fs/promises'
-import type { DiskPressure } from '../../api/disk-pressure.ts'
+import type { DiskPressure } from '../../api/nodes/disk-pressure.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

@@ -1,7 +1,7 @@
 // Joins a machine to a cluster. The token contains the digest of the cluster's root certificate and a secret. The secret is sent only to
 // a manager whose certificate comes from that root.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
 import { createKey, createRequest } from '../../lib/crypto/x509.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'

@@ -3,7 +3,7 @@
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { parseChecked } from '../../lib/encoding/checksum.ts'
 import { CodedError } from '../../lib/errors.ts'

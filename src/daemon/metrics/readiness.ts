@@ -1,6 +1,6 @@
 // Decides whether this node can work now, and lists the reasons if it cannot. /readyz and support bundles show the result.
 
-import { FATAL_PROBLEMS } from '../../api/data-plane.ts'
+import { FATAL_PROBLEMS } from '../../api/networks/data-plane.ts'
 import type { Sample } from './sampler.ts'
 
 export interface Readiness {

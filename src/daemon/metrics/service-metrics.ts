@@ -4,7 +4,7 @@
 import { RUN_OUTCOMES } from '../../api/cron/records.ts'
 import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseState } from '../../api/releases/records.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { Steps } from '../../lib/async/slices.ts'
 import { type Failures, NO_FAILURES } from '../../manager/failure-counts.ts'
 import { failedRuns } from '../../manager/problems/jobs.ts'

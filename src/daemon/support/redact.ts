@@ -4,7 +4,7 @@
 import { shownAddress } from '../../api/backups/repository-access.ts'
 import { BEFORE_HOOK_OUTPUT } from '../../api/hooks/task-hooks.ts'
 import { settingOf } from '../../api/settings/table.ts'
-import { isRecord } from '../../api/spec-equality.ts'
+import { isRecord } from '../../api/specs/spec-equality.ts'
 import type { StoreView } from '../../manager/store/types.ts'
 
 const REDACTED = '<redacted>'

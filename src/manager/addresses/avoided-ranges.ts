@@ -1,7 +1,7 @@
 // The ranges around the nodes' private addresses, which automatically chosen subnets avoid if there is room elsewhere.
 
+import { privateRanges } from '../../api/networks/private-ranges.ts'
 import type { Node } from '../../api/objects.ts'
-import { privateRanges } from '../../api/private-ranges.ts'
 import { parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,9 +1,9 @@
 // The ingress network, which `swarm init` creates: published ports are reached through it, and every node has a block
 // of its subnet. A cluster has at most one ingress network. Users may replace it with one that has their own settings.
 
-import { ingressSubnetOf } from '../../api/cluster-settings.ts'
 import type { Cluster, Network } from '../../api/objects.ts'
 import { ADDRESS_RANGES } from '../../api/settings/cluster.ts'
+import { ingressSubnetOf } from '../../api/settings/cluster-settings.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree } from '../../lib/ip/cidr-tree.ts'

@@ -1,7 +1,7 @@
 // Chooses the numbers of new nodes. A node's number decides which block of the ingress network's subnet the node has. A
 // new node gets the number after the highest one, so that the number of a removed node is reused as late as possible.
 
-import { nodeRangesOf } from '../../api/node-ranges.ts'
+import { nodeRangesOf } from '../../api/networks/node-ranges.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { addressCount, parseCidr } from '../../lib/ip/cidr.ts'

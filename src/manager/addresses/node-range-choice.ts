@@ -1,7 +1,6 @@
 // Chooses the address ranges that the nodes of a new cluster use internally, and checks whether an existing cluster can change them.
 
-import { ingressSubnetOf } from '../../api/cluster-settings.ts'
-import { hasFixedRanges } from '../../api/data-plane.ts'
+import { hasFixedRanges } from '../../api/networks/data-plane.ts'
 import {
   collides,
   DEFAULT_NODE_RANGES,
@@ -10,9 +9,10 @@ import {
   type NodeRanges,
   nodeRangesOf,
   RESERVED_RANGES,
-} from '../../api/node-ranges.ts'
+} from '../../api/networks/node-ranges.ts'
 import { subnetsOf } from '../../api/object-facts.ts'
 import type { Node } from '../../api/objects.ts'
+import { ingressSubnetOf } from '../../api/settings/cluster-settings.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { type Cidr, formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'

@@ -1,8 +1,8 @@
 // The routes of the nodes' hosts. If a cluster network overlaps with a route, containers cannot reach the addresses
 // behind that route any more.
 
-import type { DataPlaneProblem } from '../../api/data-plane.ts'
-import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
+import type { DataPlaneProblem } from '../../api/networks/data-plane.ts'
+import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/networks/node-ranges.ts'
 import type { Node } from '../../api/objects.ts'
 import { type Cidr, containsCidr, formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'

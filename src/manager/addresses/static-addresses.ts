@@ -1,11 +1,11 @@
-// Virtual addresses that users choose for their services with labels (api/static-addresses.ts): finds the addresses for
+// Virtual addresses that users choose for their services with labels (api/networks/static-addresses.ts): finds the addresses for
 // a network, and explains why an address cannot be used. Pure.
 
-import { isNodeLocal } from '../../api/node-local-network.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
+import { type StaticAddress, staticAddresses } from '../../api/networks/static-addresses.ts'
 import { heldVirtualIps, holdsAddresses } from '../../api/object-facts.ts'
 import { type Network, type Service, taskName } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
-import { type StaticAddress, staticAddresses } from '../../api/static-addresses.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { StoreView } from '../store/types.ts'
 import { reservedAddresses } from './address-pool.ts'

@@ -2,18 +2,18 @@
 // subnet or id first, the store refuses the change.
 
 import { createHash } from 'node:crypto'
-import { ingressSubnetOf } from '../../api/cluster-settings.ts'
+import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/networks/node-ranges.ts'
+import type { AllocatedSubnet, Network } from '../../api/objects.ts'
+import { ingressSubnetOf } from '../../api/settings/cluster-settings.ts'
+import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
 import {
   DEFAULT_ADDRESS_POOL,
   DEFAULT_INGRESS_SUBNET,
   DEFAULT_SUBNET_SIZE,
   INGRESS_PREFIX_MAX,
   OTHER_INGRESS_SUBNETS,
-} from '../../api/defaults.ts'
-import { collides, nodeRangesOf, RESERVED_RANGES } from '../../api/node-ranges.ts'
-import { VXLAN_IDS_OPTION } from '../../api/object-checks.ts'
-import type { AllocatedSubnet, Network } from '../../api/objects.ts'
-import type { IpamConfig, NetworkSpec } from '../../api/spec.ts'
+} from '../../api/validation/defaults.ts'
+import { VXLAN_IDS_OPTION } from '../../api/validation/object-checks.ts'
 import { addressCount, type Cidr, formatAddress, formatCidr, overlaps, parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import { overlappingNetworks } from '../store/lookup.ts'

@@ -1,6 +1,6 @@
 // Finds the cluster networks that a service and its tasks use according to their specs.
 
-import { isNodeLocal } from '../../api/node-local-network.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { hasIngressMode } from '../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../api/objects.ts'
 import type { EndpointSpec, NetworkAttachmentConfig } from '../../api/spec.ts'

@@ -10,7 +10,7 @@
 import { awaitsAddresses, heldVirtualIps, isAttachment } from '../../api/object-facts.ts'
 import type { Attachment, Network, Service, Task, VirtualIp } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { ANYWHERE, type Region, SERVICE_BLOCK } from '../addresses/address-pool.ts'
 import { ALLOCATOR, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'
 import { allocatePorts, portKeyOf } from '../addresses/ports.ts'

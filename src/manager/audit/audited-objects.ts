@@ -1,9 +1,9 @@
 // Describes stored objects and their changes for the audit log: the changed fields, with their new values unless those may be secret.
 
-import type { AuditedObject } from '../../api/audit.ts'
+import type { AuditedObject } from '../../api/cluster/audit.ts'
 import type { Release, Revision, Service, Stack, StoreObject, Task, User } from '../../api/objects.ts'
-import { isRecord, specsEqual } from '../../api/spec-equality.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { isRecord, specsEqual } from '../../api/specs/spec-equality.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
 import { findOptional, nameOf } from '../store/lookup.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'

@@ -1,7 +1,13 @@
 // Adds an audit record to each transaction of a request. The store applies both or neither, so a change has exactly one record, however
 // often the request is repeated and whichever leader commits it.
 
-import { type AuditedObject, type AuditRecord, type IdentifiedRecord, storedRecord, userName } from '../../api/audit.ts'
+import {
+  type AuditedObject,
+  type AuditRecord,
+  type IdentifiedRecord,
+  storedRecord,
+  userName,
+} from '../../api/cluster/audit.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Audit } from '../../api/objects.ts'
 import type { Caller } from '../../api/rbac/caller.ts'

@@ -1,6 +1,6 @@
 // Selects the records that `swarmctl audit` asks for.
 
-import type { AuditedObject, AuditRecord } from '../../api/audit.ts'
+import type { AuditedObject, AuditRecord } from '../../api/cluster/audit.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 
 /** A filter for audit records. A record must lie in the time range, and match one value of each list that is not empty. */

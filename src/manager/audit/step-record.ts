@@ -1,7 +1,7 @@
 // The leader changes the services of a release after the request has ended, and may not get to all of them. So each of these writes gets
 // its own audit record, in the name of the user who requested the release.
 
-import { storedRecord } from '../../api/audit.ts'
+import { storedRecord } from '../../api/cluster/audit.ts'
 import type { Release } from '../../api/objects.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { StoreView, Transaction } from '../store/types.ts'

@@ -1,7 +1,7 @@
 // Chooses the snapshots for `swarmctl backup restore`. They all come from one run, and none is later than the wanted time. Pure.
 
 import type { Volume } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'

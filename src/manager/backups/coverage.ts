@@ -1,11 +1,11 @@
 // Decides which volumes a run backs up.
 
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { isFolder, isStorableFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { Labels } from '../../api/spec.ts'
-import { isFolder, isStorableFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import type { StoreView } from '../store/types.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
 import { foldersContaining, isForeignFolder, isStoredFolder } from '../tasks/stored-folders.ts'

@@ -3,7 +3,7 @@
 
 import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import type { Volume } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'

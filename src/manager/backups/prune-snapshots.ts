@@ -1,8 +1,8 @@
 // The step of a run that removes expired snapshots, and then their data.
 
-import type { BackupCommand } from '../../api/backup-commands.ts'
 import type { HistoryLength } from '../../api/backups/history-length.ts'
 import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts'
+import type { BackupCommand } from '../../api/messages/backup-commands.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import { Scope } from '../../lib/async/scope.ts'

@@ -1,11 +1,11 @@
 // What `backup recover` makes of a service and its tasks: it starts as if it were new, unless that would repeat work, begin on an empty
 // folder, or let a rehearsal write to the original's storage.
 
-import { bindSources, isWithin, overlaps } from '../../api/bind-sources.ts'
-import { isInMemory, storageOf } from '../../api/data-mounts.ts'
+import { bindSources, isWithin, overlaps } from '../../api/mounts/bind-sources.ts'
+import { isInMemory, storageOf } from '../../api/mounts/data-mounts.ts'
+import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Service, Task, Volume } from '../../api/objects.ts'
 import type { MountSpec } from '../../api/spec.ts'
-import { isFolder, pathOfFolder } from '../../api/stored-folders.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData } from '../tasks/bind-data.ts'

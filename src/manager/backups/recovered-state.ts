@@ -1,10 +1,10 @@
 // `backup recover`: turns a stored state into that of a cluster whose machines are all gone. The result is then restored like any backup
 // (membership/restored-cluster.ts).
 
-import type { BackupState } from '../../api/backup-archive.ts'
 import type { RepositoryRecord } from '../../api/backups/records.ts'
 import { isOwnSnapshot, type Recovery } from '../../api/backups/recovery.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
+import type { BackupState } from '../../api/kinds/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'

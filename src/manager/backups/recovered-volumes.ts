@@ -1,8 +1,8 @@
 // What `backup recover` makes of the volumes: each gets a restore of its last snapshot, or a notice that says what is missing.
 
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
-import { isFolder } from '../../api/stored-folders.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'

@@ -1,7 +1,7 @@
 // Creates an encrypted backup of a manager's state. Packing and encrypting are divided into short steps, so that the manager can serve
 // requests meanwhile.
 
-import { type BackupState, packBackup } from '../../api/backup-archive.ts'
+import { type BackupState, packBackup } from '../../api/kinds/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,7 +1,7 @@
 // Has a node store a group of volumes, and writes the results into the volumes' records.
 
-import type { FailedVolume, VolumeToStore } from '../../api/backup-commands.ts'
 import type { VolumeBackup } from '../../api/backups/records.ts'
+import type { FailedVolume, VolumeToStore } from '../../api/messages/backup-commands.ts'
 import type { Volume } from '../../api/objects.ts'
 import { copySettings } from '../../api/volumes/labels.ts'
 import { formatTime } from '../../lib/time/clock.ts'

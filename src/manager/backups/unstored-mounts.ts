@@ -1,8 +1,8 @@
 // Finds the data that tasks write outside the volumes that have a record, so that a run and `status` can say that it has no backup.
 
 import type { AnonymousData } from '../../api/backups/records.ts'
-import { bindSources, isSystemPath } from '../../api/bind-sources.ts'
-import { dataMounts, isInMemory, type SlotSpec, storageOf } from '../../api/data-mounts.ts'
+import { bindSources, isSystemPath } from '../../api/mounts/bind-sources.ts'
+import { dataMounts, isInMemory, type SlotSpec, storageOf } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'

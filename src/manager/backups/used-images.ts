@@ -1,10 +1,10 @@
 // Lists the images that the cluster's services, and rollbacks of them, may need.
 
-import { externalHost } from '../../api/external-host.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
-import { pullPolicy } from '../../api/service-labels.ts'
+import { externalHost } from '../../api/services/external-host.ts'
+import { pullPolicy } from '../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { specsOfReleases } from '../specs/release-needs.ts'
 import type { StoreView } from '../store/types.ts'
 

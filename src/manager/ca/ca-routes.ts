@@ -1,7 +1,7 @@
 // Serves `/ca/root` and `/ca/issue` on the control port, and sends such requests to other managers.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { httpStatus } from '../../api/error-status.ts'
+import { httpStatus } from '../../api/responses/error-status.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

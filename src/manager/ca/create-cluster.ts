@@ -1,14 +1,14 @@
 // The objects that `swarm init` creates: the cluster with its root certificate and join tokens, and its first node.
 
+import { LEVELS } from '../../api/feature-levels.ts'
+import type { Cluster, Node } from '../../api/objects.ts'
+import type { SwarmSpec } from '../../api/spec.ts'
 import {
   DEFAULT_ADDRESS_POOL,
   DEFAULT_DATA_PATH_PORT,
   DEFAULT_SUBNET_SIZE,
   swarmSpecWithDefaults,
-} from '../../api/defaults.ts'
-import { LEVELS } from '../../api/feature-levels.ts'
-import type { Cluster, Node } from '../../api/objects.ts'
-import type { SwarmSpec } from '../../api/spec.ts'
+} from '../../api/validation/defaults.ts'
 import { readRequest } from '../../lib/crypto/x509.ts'
 import { createNodeCertificate, createRootCa } from '../../lib/net/x509-node.ts'
 import type { Random } from '../../lib/random.ts'

@@ -1,6 +1,6 @@
 // Requests and answers of `/ca/root` and `/ca/issue`: JSON on the control port.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError } from '../../lib/errors.ts'
 

@@ -1,10 +1,10 @@
 // The lines of `GET /swarmd/overview`: first all nodes, services and tasks, then what has changed since the last line.
 
-import { externalHost } from '../../api/external-host.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '../../api/observe/overview.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { isTerminal, type PortConfig } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { servingCount } from '../problems/slot-conditions.ts'
 import { storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'

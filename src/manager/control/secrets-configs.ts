@@ -1,8 +1,8 @@
 // Creates, relabels, removes and lists secrets and configs, which differ only in their limits.
 
-import { validateConfigSpec, validateSecretSpec } from '../../api/object-checks.ts'
 import type { Config, ObjectsByKind, Secret } from '../../api/objects.ts'
 import type { ConfigSpec, SecretSpec } from '../../api/spec.ts'
+import { validateConfigSpec, validateSecretSpec } from '../../api/validation/object-checks.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/time/clock.ts'

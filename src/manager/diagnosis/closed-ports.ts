@@ -1,7 +1,7 @@
 // Finds a service whose published ports lead nowhere. An update notices that only if the old version has listened.
 
-import { closedText, isClosed, LISTEN_MAX_MS, targetPorts } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
+import { closedText, isClosed, LISTEN_MAX_MS, targetPorts } from '../../api/tasks/listening.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { isRunning } from '../tasks/slots.ts'
 

@@ -1,9 +1,9 @@
 // Says what keeps the names and routes of a service from leading to its outside host, for `why` and `status`.
 
 import { downNodeAdvice } from '../../api/external/last-task-text.ts'
-import { externalHost } from '../../api/external-host.ts'
 import type { Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'
 import { refusedHost } from '../specs/external-checks.ts'

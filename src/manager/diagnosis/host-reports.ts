@@ -1,8 +1,8 @@
 // What nodes report about the hosts of external services.
 
-import { EXTERNAL_UNKNOWN } from '../../api/data-plane.ts'
-import { externalHost } from '../../api/external-host.ts'
+import { EXTERNAL_UNKNOWN } from '../../api/networks/data-plane.ts'
 import type { Service } from '../../api/objects.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Obstacle } from './external-obstacles.ts'

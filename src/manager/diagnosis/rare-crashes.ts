@@ -3,7 +3,7 @@
 import { FAILURES_IN_A_LOOP, isEndedByNode, RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import { oldestFirst, placedStartMs } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { parseTime } from '../../lib/time/clock.ts'

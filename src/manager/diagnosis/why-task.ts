@@ -1,14 +1,14 @@
 // `swarmctl why` for a task: its state, what it waits for, what happens after its end, and the history of its slot.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { closedText, isClosed } from '../../api/listening.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { restartsText } from '../../api/observe/own-restarts.ts'
 import { replacesError, waitText } from '../../api/observe/task-wait.ts'
-import { restartSettings } from '../../api/restart-settings.ts'
+import type { WhyJson, WhyWaitJson } from '../../api/observe/why.ts'
+import { restartSettings } from '../../api/services/restart-settings.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import type { WhyJson, WhyWaitJson } from '../../api/why.ts'
+import { closedText, isClosed } from '../../api/tasks/listening.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'

@@ -2,15 +2,21 @@
 // node's session.
 
 import { DATABASE_LABEL } from '../../api/database/role.ts'
-import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import { paddedLogin } from '../../api/images/registry-login.ts'
+import type { Assigned, AssignedKey } from '../../api/messages/dispatcher.ts'
+import {
+  type Digests,
+  digestOf,
+  type Holdings,
+  OBJECTS,
+  statusDigest,
+  withMember,
+} from '../../api/messages/resumption.ts'
+import { addressesOfPort } from '../../api/networks/publish-addresses.ts'
 import { awaitsAddresses, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { StoreObject, Task } from '../../api/objects.ts'
-import { addressesOfPort } from '../../api/publish-addresses.ts'
-import { paddedLogin } from '../../api/registry-login.ts'
-import { type Digests, digestOf, type Holdings, OBJECTS, statusDigest, withMember } from '../../api/resumption.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
-import { workerNeed } from '../../api/worker-needs.ts'
 import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
@@ -18,6 +24,7 @@ import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { sharedPlacesOf } from '../tasks/shared-places.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
+import { workerNeed } from '../tasks/worker-needs.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -283,7 +290,7 @@ export class AssignmentSet {
   }
 }
 
-/** Tracks the digests that were sent to a worker in its session (api/resumption.ts). */
+/** Tracks the digests that were sent to a worker in its session (api/messages/resumption.ts). */
 export class SentDigests {
   #sent: ReadonlyMap<string, number> = new Map()
 

@@ -1,10 +1,10 @@
 // Builds an `assignments` message from items that are already encoded: data plane records go to many nodes, but are
 // encoded once. The result is the same as `encode` of the whole message.
 
-import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../api/data-plane.ts'
-import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
-import { expanded, type RecordRow, shortened } from '../../api/record-rows.ts'
-import { digestOf, type UpdateSummary } from '../../api/resumption.ts'
+import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/messages/dispatcher.ts'
+import { expanded, type RecordRow, shortened } from '../../api/messages/record-rows.ts'
+import { digestOf, type UpdateSummary } from '../../api/messages/resumption.ts'
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../api/networks/data-plane.ts'
 import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
 
 /**
@@ -62,7 +62,7 @@ function arrayHeader(length: number): Item {
 /** A data plane record as the leader keeps it: encoded once for all nodes that get it. */
 export interface RecordEntry {
   readonly key: DataPlaneKey
-  /** The record, encoded in the compact form of api/record-rows.ts. */
+  /** The record, encoded in the compact form of api/messages/record-rows.ts. */
   readonly item: Item
   readonly digest: number
   /** the node of a peer or of an end point; otherwise empty */

@@ -2,8 +2,8 @@
 // service: the allocator gives it an address, and data planes get a record of it. The attachment is removed when the
 // container's worker reports that the container is gone, or when the node is removed.
 
-import type { AttachmentAnswer, AttachmentRequest } from '../../api/dispatcher.ts'
-import { isNodeLocal } from '../../api/node-local-network.ts'
+import type { AttachmentAnswer, AttachmentRequest } from '../../api/messages/dispatcher.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { ATTACHMENT_MESSAGES, isAttachment, isStoppedAttachment } from '../../api/object-facts.ts'
 import type { Network, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'

@@ -2,8 +2,8 @@
 // about the task's service and about other tasks. A worker that is not told of such a change would keep acting on the old facts.
 
 import { DATABASE_LABEL } from '../../api/database/role.ts'
-import { DEPENDS_ON_LABEL, dependenciesOf } from '../../api/depends-on.ts'
 import type { Task } from '../../api/objects.ts'
+import { DEPENDS_ON_LABEL, dependenciesOf } from '../../api/stacks/depends-on.ts'
 import { objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isStoppingWriter } from '../tasks/shared-places.ts'

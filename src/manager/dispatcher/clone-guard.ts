@@ -1,9 +1,9 @@
 // Detects two machines with the same node identity, and keeps the session for the original. A clone looks like a restart or an address
 // change, except that the earlier swarmd still runs. So the leader pings both. If both answer, the one that started later is the clone.
 
-import { CLONE_REPORT_MS } from '../../api/clones.ts'
-import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, type WorkerMessage } from '../../api/dispatcher.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
+import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, type WorkerMessage } from '../../api/messages/dispatcher.ts'
+import { CLONE_REPORT_MS } from '../../api/nodes/clones.ts'
 import { timesAt } from '../../api/times.ts'
 import { encode } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'

@@ -1,17 +1,17 @@
 // What the leader tells a worker about the cluster as a whole, and about the worker's own node.
 
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
-import { cleanUpOf, keptLogSettings, resumesTasks, taskSocketOf } from '../../api/cluster-settings.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
-import type { ManagerMessage } from '../../api/dispatcher.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
 import { copyName } from '../../api/images/copy-name.ts'
-import { imagesOfSpec } from '../../api/images/images-of-spec.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
-import { nodeRangesOf } from '../../api/node-ranges.ts'
+import type { ManagerMessage } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
+import { nodeRangesOf } from '../../api/networks/node-ranges.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
+import { cleanUpOf, keptLogSettings, resumesTasks, taskSocketOf } from '../../api/settings/cluster-settings.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { imagesOfSpec } from '../tasks/images-of-spec.ts'
 import { changesTrust, trustDigests } from '../trust/trusted-roots.ts'
 import type { SourceLists } from './watched-sources.ts'
 

@@ -1,8 +1,13 @@
 // The dispatcher's work for data planes: sends records to the nodes that need them. Before a task stops, it also makes all nodes withdraw
 // the task's end points, which means that they stop sending new connections to the task.
 
-import { type DataPlaneReport, hasFixedRanges } from '../../api/data-plane.ts'
-import { DEFAULT_NODE_RANGES, IPV6_PREFIX_LABEL, NODE_SUBNET_LABEL, nodeRangesOf } from '../../api/node-ranges.ts'
+import { type DataPlaneReport, hasFixedRanges } from '../../api/networks/data-plane.ts'
+import {
+  DEFAULT_NODE_RANGES,
+  IPV6_PREFIX_LABEL,
+  NODE_SUBNET_LABEL,
+  nodeRangesOf,
+} from '../../api/networks/node-ranges.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { timesAt } from '../../api/times.ts'
 import type { Log } from '../../lib/log.ts'

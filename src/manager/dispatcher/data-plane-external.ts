@@ -1,8 +1,8 @@
 // What a node must know to judge the host of an external service for its HTTP proxy. Pure.
 
-import type { ExternalRoutes } from '../../api/data-plane.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
-import { isNodeLocal } from '../../api/node-local-network.ts'
+import type { ExternalRoutes } from '../../api/networks/data-plane.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import type { Service } from '../../api/objects.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

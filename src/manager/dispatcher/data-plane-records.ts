@@ -9,12 +9,9 @@ import type {
   OverlayService,
   Peer,
   PublishedPort,
-} from '../../api/data-plane.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
-import { isClosed, isUnproven } from '../../api/listening.ts'
-import { isBypassed } from '../../api/missing-node.ts'
-import { isNodeLocal } from '../../api/node-local-network.ts'
-import { MTU_OPTION } from '../../api/object-checks.ts'
+} from '../../api/networks/data-plane.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
+import { addressesOfOpenPort } from '../../api/networks/publish-addresses.ts'
 import {
   heldPorts,
   heldVirtualIps,
@@ -24,18 +21,21 @@ import {
   specsInUse,
 } from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
-import { addressesOfOpenPort } from '../../api/publish-addresses.ts'
-import { hasClientAffinity, prefersLocal } from '../../api/service-labels.ts'
+import { hasClientAffinity, prefersLocal } from '../../api/services/service-labels.ts'
+import { expandText, templateContext } from '../../api/services/task-template.ts'
 import { compareTaskStates, type NetworkAttachmentConfig, type PortConfig, type ServiceSpec } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { expandText, templateContext } from '../../api/task-template.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { isClosed, isUnproven } from '../../api/tasks/listening.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
+import { MTU_OPTION } from '../../api/validation/object-checks.ts'
 import { portKeyOf } from '../addresses/ports.ts'
 import { addressOnly } from '../addresses/static-addresses.ts'
 import type { StoreView } from '../store/types.ts'
 import type { Concession } from '../tasks/contests.ts'
 import { servingHost } from '../tasks/external.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
+import { isBypassed } from '../tasks/missing-node.ts'
 import { lacksJoiner } from '../tasks/pods.ts'
 import { getsTraffic, hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'

@@ -1,16 +1,16 @@
 // The leader's side of a planned stop of swarmd. The machine may be about to shut down, so new connections go to tasks on other nodes where
-// possible. While swarmd is stopped, a process on the node (the witness, api/witness.ts) reports whether the containers are still running.
+// possible. While swarmd is stopped, a process on the node (the witness, api/messages/witness.ts) reports whether the containers are still running.
 
-import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/dispatcher.ts'
-import { isBypassed } from '../../api/missing-node.ts'
+import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, SESSION_CLOSE } from '../../api/messages/dispatcher.ts'
+import type { WitnessReport } from '../../api/messages/witness.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { hasClientAffinity } from '../../api/service-labels.ts'
+import { hasClientAffinity } from '../../api/services/service-labels.ts'
 import { TIMES, timesAt } from '../../api/times.ts'
-import type { WitnessReport } from '../../api/witness.ts'
 import { encode } from '../../lib/encoding/codec.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 import { type Clock, formatTime, type Timer } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { isBypassed } from '../tasks/missing-node.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import type { DataPlaneDispatch } from './data-plane-dispatch.ts'
 import type { Liveness } from './liveness.ts'

@@ -1,8 +1,8 @@
 // Updates the record of a connected node from its worker's description. A node whose engine has stopped with all its containers is down,
 // but keeps its session, because its published ports still forward to tasks on other nodes.
 
-import { runsNothing } from '../../api/engine-outage.ts'
 import type { Node } from '../../api/objects.ts'
+import { runsNothing } from '../../api/observe/engine-outage.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 
 /** @param now the current time (RFC 3339) */

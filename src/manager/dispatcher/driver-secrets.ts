@@ -3,9 +3,9 @@
 // task is REJECTED with the reason, and its restart policy applies. The managers' log contains that reason, never the
 // value.
 
-import { MAX_SECRET_BYTES } from '../../api/object-checks.ts'
 import type { Secret, Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
+import { MAX_SECRET_BYTES } from '../../api/validation/object-checks.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // Takes a worker's connection from its first message to a session: queues its `hello`, and lets the clone guard check it. Serves those
 // connections that never become a session, such as a witness's. All later messages go to the dispatcher.
 
-import { SESSION_CLOSE, type WorkerMessage } from '../../api/dispatcher.ts'
+import { SESSION_CLOSE, type WorkerMessage } from '../../api/messages/dispatcher.ts'
 import { TIMES } from '../../api/times.ts'
 import { SlicedQueue } from '../../lib/async/slices.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'

@@ -2,7 +2,7 @@
 // process must wake up for it. So workers send heartbeats in groups, at times that the leader chooses. Most of the remaining cost is the
 // reply, so in a large cluster most heartbeats get none.
 
-import type { HeartbeatPace } from '../../api/dispatcher.ts'
+import type { HeartbeatPace } from '../../api/messages/dispatcher.ts'
 import { TIMES, timesAt } from '../../api/times.ts'
 import { untilMultipleMs } from '../../lib/time/clock.ts'
 

@@ -1,6 +1,6 @@
 // On the leader: supplies an image to a node that asks for it, from the first allowed node that can send it.
 
-import type { ImageRequest } from '../../api/dispatcher.ts'
+import type { ImageRequest } from '../../api/messages/dispatcher.ts'
 import type { Node } from '../../api/objects.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

@@ -4,7 +4,7 @@
 //   the time at which the leader has asked for the next heartbeat.
 // - If the connection was closed without a goodbye, swarmd has crashed or restarts, and its containers still run. The node then gets 10 s,
 //   or one heartbeat period if that is longer.
-// - If the node has announced a planned stop, it gets the announced time, at most 60 s. If a witness (api/witness.ts) reports in place of
+// - If the node has announced a planned stop, it gets the announced time, at most 60 s. If a witness (api/messages/witness.ts) reports in place of
 //   the stopped swarmd, the node is also down when that witness has been silent for a heartbeat period.
 // - After an election, every node gets the same time as after a crash. That time grows while other nodes are still connecting, because the
 //   leader of a large cluster needs a while to accept them all.
@@ -86,7 +86,7 @@ export class Liveness {
     this.#deadlines.set(nodeId, untilMs + this.#times.downMs)
   }
 
-  /** Call this when the node's witness (api/witness.ts) reports that its containers run. The next report is due within `withinMs`. */
+  /** Call this when the node's witness (api/messages/witness.ts) reports that its containers run. The next report is due within `withinMs`. */
   witnessed(nodeId: string, nowMs: number, withinMs: number): void {
     this.#expected.delete(nodeId)
     this.#broken.delete(nodeId)

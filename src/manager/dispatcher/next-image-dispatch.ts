@@ -10,7 +10,7 @@ import {
   successorImage,
 } from '../../api/images/next-image.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { expectsImageVolumes } from '../../api/moved-image-volumes.ts'
+import { expectsImageVolumes } from '../../api/mounts/moved-image-volumes.ts'
 import { awaitsAddresses } from '../../api/object-facts.ts'
 import type { Service, StoreObject, Task } from '../../api/objects.ts'
 import { isToRun } from '../../api/spec.ts'

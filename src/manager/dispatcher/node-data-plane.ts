@@ -1,8 +1,8 @@
 // The data plane records that one node needs: its own peer record, those of the hubs (peer-directory.ts), and those of the ingress network
 // and of the networks that its tasks use. The node's session asks for the differences and sends them.
 
-import type { DataPlaneKey } from '../../api/data-plane.ts'
-import { PEERS, withMember } from '../../api/resumption.ts'
+import { PEERS, withMember } from '../../api/messages/resumption.ts'
+import type { DataPlaneKey } from '../../api/networks/data-plane.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
 import type { RecordEntry } from './assignments-frame.ts'
@@ -64,7 +64,7 @@ export class NodeDataPlane implements RecordFollower {
     this.#hasAllPeers = this.#followed.has(ALL_PEERS)
   }
 
-  /** All records that the node needs, except those in the `kept` sections, which the worker already has (api/resumption.ts). */
+  /** All records that the node needs, except those in the `kept` sections, which the worker already has (api/messages/resumption.ts). */
   complete(kept: ReadonlySet<string>): RecordDifference {
     const set = new Map<string, RecordEntry>()
     for (const [name, { entries, digests }] of this.#followed) {
@@ -74,7 +74,7 @@ export class NodeDataPlane implements RecordFollower {
     return { set: [...set.values()], removed: [] }
   }
 
-  /** The digest of each section of records (api/resumption.ts), as the node has them after `complete` or `difference`. */
+  /** The digest of each section of records (api/messages/resumption.ts), as the node has them after `complete` or `difference`. */
   digests(): Map<string, number> {
     const digests = new Map<string, number>()
     let allPeers = 0

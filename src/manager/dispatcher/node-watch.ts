@@ -5,8 +5,7 @@
 // return, and new tasks would crowd on the first ones. So there, workers that have not connected yet stay ready as long as other workers
 // keep reconnecting.
 
-import { SESSION_CLOSE } from '../../api/dispatcher.ts'
-import { AWAITED_AND_BYPASSED, isBypassedAsMissing, SPARED, SPARED_AND_BYPASSED } from '../../api/missing-node.ts'
+import { SESSION_CLOSE } from '../../api/messages/dispatcher.ts'
 import type { Node } from '../../api/objects.ts'
 import { timesAt } from '../../api/times.ts'
 import type { Log } from '../../lib/log.ts'
@@ -14,6 +13,7 @@ import type { AwakeClock, Stall } from '../../lib/time/awake-clock.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { startOfWatch } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { AWAITED_AND_BYPASSED, isBypassedAsMissing, SPARED, SPARED_AND_BYPASSED } from '../tasks/missing-node.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import type { Liveness } from './liveness.ts'
 import type { NodeChange } from './node-writes.ts'

@@ -1,7 +1,7 @@
 // A worker of 0.6.0 reports a task as `running` after its early health check. The leader stores what a newer worker would have said.
 
-import { CHECK_WAIT_MAX_MS, checkIntervalMs } from '../../api/early-health.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
+import { CHECK_WAIT_MAX_MS, checkIntervalMs } from '../../api/tasks/early-health.ts'
 
 export function withoutEarlyRunning(task: Task, status: TaskStatus): TaskStatus {
   const { state, isUnconfirmed, error } = status

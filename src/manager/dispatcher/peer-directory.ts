@@ -1,8 +1,8 @@
 // The peer records of all nodes, and which nodes are hubs. A hub knows every node, and every node knows it. In a small cluster all nodes
 // are hubs. In a large cluster, a node that is no hub knows only the hubs and the nodes with which it shares a network.
 
-import { needsAllPeers, type Peer } from '../../api/data-plane.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { needsAllPeers, type Peer } from '../../api/networks/data-plane.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
 import type { StoreView } from '../store/types.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
 import { peerOf } from './data-plane-records.ts'

@@ -2,9 +2,9 @@
 // successor may still answer in time. All of this follows from the store and the time, so a new leader continues a hold.
 
 import { isDeepStrictEqual } from 'node:util'
-import { type ConnectionHold, HOLD_MAX_MS } from '../../api/data-plane.ts'
+import { type ConnectionHold, HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import type { Task } from '../../api/objects.ts'
-import { holdsInPlannedGap } from '../../api/service-labels.ts'
+import { holdsInPlannedGap } from '../../api/services/service-labels.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, parseTime } from '../../lib/time/clock.ts'

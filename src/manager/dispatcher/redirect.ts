@@ -1,7 +1,7 @@
 // Tells a worker which managers there are, and which of them leads.
 
-import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE } from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { encode } from '../../lib/encoding/codec.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,5 +1,6 @@
 // One worker's session on the leader: decides which messages the worker gets, in which order, and when.
 
+import { LEVELS } from '../../api/feature-levels.ts'
 import {
   type Assigned,
   type AssignedKey,
@@ -8,10 +9,9 @@ import {
   type ManagerMessage,
   SESSION_CLOSE,
   type StreamRequest,
-} from '../../api/dispatcher.ts'
-import { LEVELS } from '../../api/feature-levels.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
-import { type Holdings, OBJECTS, type UpdateSummary } from '../../api/resumption.ts'
+} from '../../api/messages/dispatcher.ts'
+import { type Holdings, OBJECTS, type UpdateSummary } from '../../api/messages/resumption.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { encode, encodeTransient } from '../../lib/encoding/codec.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { Connection } from '../../lib/net/connection.ts'

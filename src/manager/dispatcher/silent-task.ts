@@ -1,10 +1,10 @@
 // What data planes are told about a task that the leader has not heard of since its node fell silent. Pure.
 
 import { isReady } from '../../api/convergence/slot-task.ts'
-import type { OverlayEndpoint } from '../../api/data-plane.ts'
-import { hasEarlyTraffic } from '../../api/early-health.ts'
+import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import { isStoppedAttachment, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
+import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
 import type { StoreView } from '../store/types.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
 import { getsTraffic, isToStop } from '../tasks/serving.ts'

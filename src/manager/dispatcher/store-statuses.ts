@@ -1,7 +1,7 @@
 // Writes the task statuses that a worker reports into the store.
 
-import type { WorkerMessage } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import type { WorkerMessage } from '../../api/messages/dispatcher.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'

@@ -1,9 +1,9 @@
 // Node streams: this manager uses a worker's session to tell the worker to open a stream. The worker then connects to
 // `/bulk`, and sends only as many bytes as the manager has allowed with `credit` frames.
 
-import { STREAM_CREDIT_BYTES, type StreamFrame } from '../../api/dispatcher.ts'
-import { decodeFrame, encodeFrame } from '../../api/stream-frame.ts'
-import { Tunnel } from '../../api/tunnel.ts'
+import { STREAM_CREDIT_BYTES, type StreamFrame } from '../../api/messages/dispatcher.ts'
+import { decodeFrame, encodeFrame } from '../../api/messages/stream-frame.ts'
+import { Tunnel } from '../../api/messages/tunnel.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 import type { Random } from '../../lib/random.ts'

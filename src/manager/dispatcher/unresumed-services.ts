@@ -1,8 +1,8 @@
 // The services whose tasks no node resumes after a boot. Nodes get them as a list, because a task keeps the labels that it was created with,
 // and the label must take effect without replacing the tasks.
 
-import { resumesTasks } from '../../api/cluster-settings.ts'
 import type { StoreObject } from '../../api/objects.ts'
+import { resumesTasks } from '../../api/settings/cluster-settings.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'

@@ -1,10 +1,15 @@
 // The bind sources that the leader asks every node to report on.
 
 import { isDeepStrictEqual } from 'node:util'
-import { type BindSource, commonBindSources, MAX_BIND_SOURCES, MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
 import { databaseSource } from '../../api/database/source.ts'
+import {
+  type BindSource,
+  commonBindSources,
+  MAX_BIND_SOURCES,
+  MAX_COMPARED_SOURCES,
+} from '../../api/mounts/bind-sources.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Service, StoreObject, Volume } from '../../api/objects.ts'
-import { isFolder } from '../../api/stored-folders.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { lostDirectories, serversOf } from '../tasks/database-folder.ts'
 import { slotOf } from '../tasks/mount-settings.ts'

@@ -1,25 +1,25 @@
 // Parses and validates the messages that workers send in their sessions.
 
+import { LIMITS } from '../../api/limits.ts'
+import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/messages/dispatcher.ts'
+import type { Holdings } from '../../api/messages/resumption.ts'
+import { MAX_STOPPING_TASKS, type WitnessReport } from '../../api/messages/witness.ts'
 import {
   BIND_SOURCE_STATES,
   MAX_BIND_SOURCE_LENGTH,
   MAX_BIND_SOURCES,
   MAX_COMPARED_SOURCES,
-} from '../../api/bind-sources.ts'
-import { ENCRYPTION_STAGES, type EncryptionReport } from '../../api/cluster-encryption.ts'
-import { type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
-import { DISPATCHER_PROTOCOL_VERSION, type WorkerMessage } from '../../api/dispatcher.ts'
-import { CHECK_WAIT_MAX_MS } from '../../api/early-health.ts'
-import { LIMITS } from '../../api/limits.ts'
+} from '../../api/mounts/bind-sources.ts'
+import { ENCRYPTION_STAGES, type EncryptionReport } from '../../api/networks/cluster-encryption.ts'
+import { type DataPlaneReport, MAX_REPORTED } from '../../api/networks/data-plane.ts'
+import { isPrivateRange } from '../../api/networks/private-ranges.ts'
+import { MAX_REMOVED_VOLUMES } from '../../api/nodes/removed-volume.ts'
 import type { NextImageReport, TaskStatus } from '../../api/objects.ts'
 import { type OwnRestarts, RESTART_PHASES } from '../../api/observe/own-restarts.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
 import { PLAIN_WORKER_WAITS, type WorkerWait } from '../../api/observe/task-wait.ts'
-import { isPrivateRange } from '../../api/private-ranges.ts'
-import { MAX_REMOVED_VOLUMES } from '../../api/removed-volume.ts'
-import type { Holdings } from '../../api/resumption.ts'
 import { TASK_STATES } from '../../api/spec.ts'
-import { MAX_STOPPING_TASKS, type WitnessReport } from '../../api/witness.ts'
+import { CHECK_WAIT_MAX_MS } from '../../api/tasks/early-health.ts'
 import { decode } from '../../lib/encoding/codec.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { parseCidr } from '../../lib/ip/cidr.ts'

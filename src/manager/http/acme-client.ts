@@ -1,13 +1,13 @@
 // The leader's interface to ACME servers, and the stored objects that it needs for them. src/daemon/acme implements the protocol.
 
 import { rootCertificates } from 'node:tls'
-import { type AcmeSettings, clusterDirectory } from '../../api/http/acme-settings.ts'
 import type { ExternalAccount } from '../../api/http/route-uses.ts'
 import type { Config, Secret } from '../../api/objects.ts'
 import { orElse } from '../../api/routes/route-values.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { StoreView } from '../store/types.ts'
+import { type AcmeSettings, clusterDirectory } from './acme-settings.ts'
 import type { RenewalWindow } from './order-plan.ts'
 import { externalAccount, versionsOf } from './route-objects.ts'
 

@@ -2,13 +2,13 @@
 // several have it, the proxy follows the spec of the oldest task that serves, so that a failed update never reconfigures the proxy. The
 // data plane redirects the proxy's connections to the port that each other task uses.
 
-import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
-import { targetPorts } from '../../api/listening.ts'
+import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import { specsInUse } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { blocksClients, isGuard, type Route, routeUrl } from '../../api/routes/route.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { targetPorts } from '../../api/tasks/listening.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
 import { servingHost } from '../tasks/external.ts'

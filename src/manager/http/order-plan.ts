@@ -1,11 +1,11 @@
 // Decides at which ACME server a host's next certificate is ordered, and when.
 
 import { createHash } from 'node:crypto'
-import { type AcmeSettings, acmeSettings, clusterDirectory, isStaging } from '../../api/http/acme-settings.ts'
 import type { Certificate, OrderFailure } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
+import { type AcmeSettings, acmeSettings, clusterDirectory, isStaging } from './acme-settings.ts'
 import type { HostRoutes } from './route-table.ts'
 
 export interface OrderPlan {

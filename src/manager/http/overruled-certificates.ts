@@ -1,8 +1,8 @@
 // A host has only one certificate, so one service's labels decide for all services on that host. This file finds the services whose
 // certificate labels are ignored for that reason.
 
-import { clusterDirectory } from '../../api/http/acme-settings.ts'
 import type { StoreView } from '../store/types.ts'
+import { clusterDirectory } from './acme-settings.ts'
 import { type HostRoutes, type RouteEntry, routeTable } from './route-table.ts'
 
 export interface Overruled {

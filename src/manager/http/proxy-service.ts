@@ -1,7 +1,6 @@
 // The service that runs Caddy, and the reasons why it cannot run.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { storedServiceSpec } from '../../api/defaults.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
@@ -10,6 +9,7 @@ import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
+import { storedServiceSpec } from '../../api/validation/defaults.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { checkIngress, checkPorts } from '../addresses/port-checks.ts'

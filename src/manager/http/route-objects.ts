@@ -16,7 +16,7 @@ import {
 import type { Config, Secret, Service } from '../../api/objects.ts'
 import type { PeerName, Route, Step, Trust } from '../../api/routes/route.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL, VERSION_OF_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL, VERSION_OF_LABEL } from '../../api/stacks/stack-plan.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'

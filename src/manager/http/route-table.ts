@@ -1,7 +1,6 @@
 // Derives the routes of the whole cluster from the store, by host. Routes are not stored: the labels are their only
 // source, so they follow every update and rollback of a service.
 
-import type { AcmeChoice } from '../../api/http/acme-settings.ts'
 import type { GivenCertificate } from '../../api/http/route-uses.ts'
 import type { Service } from '../../api/objects.ts'
 import {
@@ -24,6 +23,7 @@ import type { StoreView } from '../store/types.ts'
 import { rankOf } from '../tasks/contests.ts'
 import { servingHost } from '../tasks/external.ts'
 import { getsTraffic } from '../tasks/serving.ts'
+import type { AcmeChoice } from './acme-settings.ts'
 import { exposedPorts, type LiveRoute, liveRoutes } from './live-routes.ts'
 import { chooseVersion, givenCertificate, resolvedSteps, taskTrust } from './route-objects.ts'
 import { RoutePeers } from './route-peers.ts'

@@ -1,12 +1,12 @@
 // The routes that the labels of services ask for.
 
 import { isDeepStrictEqual } from 'node:util'
-import { externalHost } from '../../api/external-host.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { PublicPorts, Service } from '../../api/objects.ts'
 import { isFallback, type Route, type ServiceRoutes } from '../../api/routes/route.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { traefikRoutes } from '../../traefik/traefik-labels.ts'

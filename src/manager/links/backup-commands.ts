@@ -1,6 +1,7 @@
 // Sends a node the commands about a repository that have an answer or carry bytes, and validates the answers. The other commands of
-// api/backup-commands.ts need only `NodeCommands.call`.
+// api/messages/backup-commands.ts need only `NodeCommands.call`.
 
+import { parseSnapshot, SNAPSHOT_ID, type Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type {
   AnonymousVolume,
   BackupCommand,
@@ -10,8 +11,7 @@ import type {
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
-} from '../../api/backup-commands.ts'
-import { parseSnapshot, SNAPSHOT_ID, type Snapshot } from '../../api/backups/snapshot-tags.ts'
+} from '../../api/messages/backup-commands.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { printable } from '../../lib/text/escape-units.ts'

@@ -1,7 +1,7 @@
-// Sends commands from the leader to nodes (api/node-command.ts).
+// Sends commands from the leader to nodes (api/messages/node-command.ts).
 
-import type { CommandNote, NodeCommand } from '../../api/node-command.ts'
-import type { Tunnel } from '../../api/tunnel.ts'
+import type { CommandNote, NodeCommand } from '../../api/messages/node-command.ts'
+import type { Tunnel } from '../../api/messages/tunnel.ts'
 import { ALIVE_EVERY_MS, type Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'

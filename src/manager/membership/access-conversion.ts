@@ -1,7 +1,7 @@
 // Turns the access labels of older versions into admin users, as soon as every manager understands users.
 
 import { hasFeature } from '../../api/feature-levels.ts'
-import { ACCESS_LABEL_PREFIX, labelledUsers } from '../../api/remote-access.ts'
+import { ACCESS_LABEL_PREFIX, labelledUsers } from '../../api/rbac/remote-access.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { newUser, relabelled } from '../rbac/users.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'

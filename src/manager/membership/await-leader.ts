@@ -1,6 +1,6 @@
 // A manager discards its damaged state only once the other managers have a leader, which can send it a new copy.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'

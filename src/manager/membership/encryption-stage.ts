@@ -1,7 +1,7 @@
-// Moves the cluster through the stages of encryption (api/cluster-encryption.ts), one step at a time, towards what its setting asks for.
+// Moves the cluster through the stages of encryption (api/networks/cluster-encryption.ts), one step at a time, towards what its setting asks for.
 
-import { ENCRYPTION_STAGES, type EncryptionJson, WIREGUARD_PORTS_TEXT } from '../../api/cluster-encryption.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import { ENCRYPTION_STAGES, type EncryptionJson, WIREGUARD_PORTS_TEXT } from '../../api/networks/cluster-encryption.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { settingValue } from '../../api/settings/setting.ts'

@@ -1,9 +1,9 @@
 // Raises the cluster's feature level, which is the highest level that all managers support. The level rises after an upgrade and never
 // falls. `swarmctl cluster upgrade` pins it until `--finish`, so that the managers can return to the old version.
 
+import { pinsLevel } from '../../api/cluster/rollout.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
-import { pinsLevel } from '../../api/rollout.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'

@@ -1,10 +1,10 @@
 // `swarm init --force-new-cluster`: continues a cluster with one manager after the majority of its managers is lost.
 
-import { swarmSpecWithDefaults } from '../../api/defaults.ts'
+import { pinsLevel } from '../../api/cluster/rollout.ts'
 import type { Node } from '../../api/objects.ts'
-import { withoutNewAccesses } from '../../api/remote-access.ts'
-import { pinsLevel } from '../../api/rollout.ts'
+import { withoutNewAccesses } from '../../api/rbac/remote-access.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
+import { swarmSpecWithDefaults } from '../../api/validation/defaults.ts'
 import type { Random } from '../../lib/random.ts'
 import { requireMovableRanges } from '../addresses/node-range-choice.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'

@@ -1,6 +1,6 @@
 // `swarm init --from-backup`: creates a cluster with one manager from the state in a backup, on a machine that is in no cluster.
 
-import type { BackupState } from '../../api/backup-archive.ts'
+import type { BackupState } from '../../api/kinds/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { readRequest } from '../../lib/crypto/x509.ts'

@@ -1,7 +1,7 @@
 // One budget for all voluntary stops of a service: at most as many slots as its update parallelism have a turn at a time.
 
-import { isClosed, isUnproven } from '../../api/listening.ts'
 import type { Task, Volume } from '../../api/objects.ts'
+import { isClosed, isUnproven } from '../../api/tasks/listening.ts'
 import { TIMES } from '../../api/times.ts'
 import { isGlobal, isRollingBack } from '../tasks/service-settings.ts'
 import { isInvalidNode, isLive, type Slot, slotsOf } from '../tasks/slots.ts'

@@ -2,8 +2,8 @@
 // task keeps its clients when another replica comes up.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { isClosed } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
+import { isClosed } from '../../api/tasks/listening.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { isStarting, slotKey } from '../tasks/slots.ts'
 import type { ServicePlan } from './service-plan.ts'

@@ -2,8 +2,8 @@
 // copy of that task. Otherwise each crash, reboot or drain would spread the version that has just failed. A slot that loses its node
 // before any new task serves keeps its version too, and waits for its turn like the others.
 
+import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasItsObjects } from '../tasks/lost-objects.ts'
 import { isMigration } from '../tasks/migrations.ts'

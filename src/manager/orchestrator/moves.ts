@@ -1,8 +1,8 @@
 // A move is any reason to leave but an update. It waits for its successor and its turn, but a drain must end even if the service starts
 // nowhere else.
 
-import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Leaving, Task } from '../../api/objects.ts'
+import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { moveDeadlineMs } from '../tasks/leaving.ts'

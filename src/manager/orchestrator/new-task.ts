@@ -2,8 +2,8 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
+import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Cluster, Service, Task, TaskOrigin, Turn } from '../../api/objects.ts'
-import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { TaskState } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { awaitsAllocator, PENDING_MESSAGE } from '../addresses/awaits-allocator.ts'

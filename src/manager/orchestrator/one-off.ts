@@ -1,8 +1,8 @@
 // Reconciles the job of a one-off command. Its task is prepared at once, but starts only when the client is attached, so that no output is
 // lost. The command never runs twice.
 
+import { ONE_OFF_LEASE_MS, type OneOff } from '../../api/jobs/one-off.ts'
 import type { Task } from '../../api/objects.ts'
-import { ONE_OFF_LEASE_MS, type OneOff } from '../../api/one-off.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch, startOfWatch } from '../loop/waits.ts'
 import { hasEnded } from '../tasks/slots.ts'

@@ -2,7 +2,7 @@
 // address on which the port is published. The service keeps running, and the problem disappears from the service when it is solved. The
 // controller's keys are service ids.
 
-import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/data-plane.ts'
+import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/networks/data-plane.ts'
 import { ingressPorts } from '../../api/object-facts.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'

@@ -1,8 +1,8 @@
 // Reads the record of a slot. It is stored in the slot's live tasks, so one transaction changes both, and older leaders keep it intact.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
-import { hasEarlyTraffic } from '../../api/early-health.ts'
 import type { Task, Turn } from '../../api/objects.ts'
+import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
 import { hasEnded, hasFailed, isOlder, isOnTrial, isStarting, mayRun, newest, type Slot } from '../tasks/slots.ts'
 import type { Reason } from './reasons.ts'

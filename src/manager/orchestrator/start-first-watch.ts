@@ -3,7 +3,7 @@
 // already the maximum number of replicas per node. The service then shows a problem, which disappears when the update
 // can continue. The controller's keys are service ids.
 
-import { ADDRESS_NOT_HERE } from '../../api/data-plane.ts'
+import { ADDRESS_NOT_HERE } from '../../api/networks/data-plane.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'

@@ -3,7 +3,7 @@
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
-import { hasRunBeside } from '../../api/write-beside.ts'
+import { hasRunBeside } from '../../api/tasks/write-beside.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { unchanged } from '../store/unchanged.ts'

@@ -1,7 +1,7 @@
 // The successor of a task that should leave: whether it starts before the old task stops, and what it stores about its slot.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
-import { HOLD_MAX_MS } from '../../api/data-plane.ts'
+import { HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import type { Leaving, Task, TaskOrigin, Turn } from '../../api/objects.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, updateTo } from '../store/types.ts'

@@ -2,7 +2,7 @@
 
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Task } from '../../api/objects.ts'
-import { RECOVERED_AFTER_MS } from '../../api/restart-settings.ts'
+import { RECOVERED_AFTER_MS } from '../../api/services/restart-settings.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { withoutLeaving } from '../tasks/leaving.ts'
 import { hasClients } from '../tasks/serving.ts'

@@ -3,7 +3,7 @@
 
 import { isAttachment, occupiesNode } from '../../api/object-facts.ts'
 import type { Cluster, Service, Task } from '../../api/objects.ts'
-import { restartSettings } from '../../api/restart-settings.ts'
+import { restartSettings } from '../../api/services/restart-settings.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'

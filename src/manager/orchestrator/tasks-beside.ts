@@ -4,7 +4,7 @@
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { hasRunBeside } from '../../api/write-beside.ts'
+import { hasRunBeside } from '../../api/tasks/write-beside.ts'
 import { tasksInSlotOf } from '../placement/slot-room.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'

@@ -2,10 +2,10 @@
 // is told to stop. Neither needs a turn, because the slot keeps a task in both cases.
 
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
-import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'

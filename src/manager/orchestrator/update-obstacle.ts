@@ -1,8 +1,8 @@
 // Finds the new task that holds up an update: one that is down, or lacks its port.
 
 import { hasExited, isBeforeTurn, oldestFirst } from '../../api/convergence/slot-task.ts'
-import { CLOSED_NOTICE_MS, isClosed, mayBeClosed } from '../../api/listening.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
+import { CLOSED_NOTICE_MS, isClosed, mayBeClosed } from '../../api/tasks/listening.ts'
 import { hasNoNode, isLive, isRunning, isStarting, newest } from '../tasks/slots.ts'
 import { progressOf } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'

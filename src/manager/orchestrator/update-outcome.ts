@@ -1,9 +1,9 @@
 // What an update has achieved in each slot: when its new task settled, and whether the update is done there, waits, or has failed.
 
 import { FAILURES_IN_A_LOOP } from '../../api/convergence/failure-series.ts'
-import { isYetToListen, LISTEN_MAX_MS } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
+import { isYetToListen, LISTEN_MAX_MS } from '../../api/tasks/listening.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'

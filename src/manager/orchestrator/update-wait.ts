@@ -1,6 +1,6 @@
 // Says what an update waits for.
 
-import { closedText } from '../../api/listening.ts'
+import { closedText } from '../../api/tasks/listening.ts'
 import { goOnCommand } from '../tasks/leaving.ts'
 import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { slotKey } from '../tasks/slots.ts'

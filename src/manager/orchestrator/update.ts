@@ -1,11 +1,10 @@
 // Begins an update, shows what it waits for, and ends it. rules.ts replaces the tasks, and update-failures.ts evaluates them. All
 // state is in the store, so that a new leader continues where the old one stopped.
 
-import { checkWaitMs } from '../../api/early-health.ts'
-import { CLOSED_MAX_MS } from '../../api/listening.ts'
 import type { Task, UpdateProgress } from '../../api/objects.ts'
-import { progressDeadlineMs } from '../../api/service-labels.ts'
-import { updateWaitText } from '../../api/update-wait.ts'
+import { progressDeadlineMs } from '../../api/services/service-labels.ts'
+import { checkWaitMs } from '../../api/tasks/early-health.ts'
+import { CLOSED_MAX_MS } from '../../api/tasks/listening.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { isRollingBack } from '../tasks/service-settings.ts'
@@ -18,6 +17,7 @@ import { actOnFailure, isOverdue } from './update-failures.ts'
 import type { Obstacle } from './update-obstacle.ts'
 import { isOfUpdate, isOutdated, outcomeOf } from './update-outcome.ts'
 import { obstacleOf } from './update-wait.ts'
+import { updateWaitText } from './update-wait-text.ts'
 
 /**
  * Tasks can also become outdated after the end of an update, for example when a node returns. They are replaced without a new status.

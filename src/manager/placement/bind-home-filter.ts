@@ -1,9 +1,9 @@
 // Keeps a replica on the node on whose disk it has written through a bind mount, or on one with the same contents.
 // volumes/claims/bind-keeper.ts records that node.
 
-import { bindSources, EMPTY_FOLDER } from '../../api/bind-sources.ts'
-import { dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { asItsReplica } from '../../api/hooks/step-job.ts'
+import { bindSources, EMPTY_FOLDER } from '../../api/mounts/bind-sources.ts'
+import { dataMounts, type SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Node, Task, Volume } from '../../api/objects.ts'
 import { BINDS_LABEL } from '../../api/volumes/labels.ts'
 import { countText } from '../../lib/text/count-text.ts'

@@ -1,6 +1,6 @@
 // Keeps a task away from nodes that lack the sources of its bind mounts.
 
-import { bindSources, EMPTY_FOLDER, isSystemPath } from '../../api/bind-sources.ts'
+import { bindSources, EMPTY_FOLDER, isSystemPath } from '../../api/mounts/bind-sources.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'

@@ -1,14 +1,14 @@
 // Start order of services: a service's first tasks wait until other services have started, are healthy or have completed
-// (api/depends-on.ts). The order matters only for the first deployment, so a service no longer waits once one of its containers has
+// (api/stacks/depends-on.ts). The order matters only for the first deployment, so a service no longer waits once one of its containers has
 // started. After a stop, it waits again for those that start with it. Services that depend on each other in a circle do not wait, because none of them would ever start. In a pod,
 // every task of a joiner waits for a task of the owner.
 
-import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
-import { externalHost } from '../../api/external-host.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { externalHost } from '../../api/services/external-host.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
+import { type Dependency, dependenciesOf } from '../../api/stacks/depends-on.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from '../tasks/constraint.ts'
 import { servingHost } from '../tasks/external.ts'

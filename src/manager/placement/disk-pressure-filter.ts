@@ -1,7 +1,7 @@
 // A node that is short of disk space gets no new replicas, but may still get the next task of a slot that already runs there, and
 // the `pre_start` step without which that task would never come.
 
-import { spaceLeftText } from '../../api/disk-pressure.ts'
+import { spaceLeftText } from '../../api/nodes/disk-pressure.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'

@@ -2,7 +2,7 @@
 // never has to read all tasks of a node.
 
 import type { Node, Task } from '../../api/objects.ts'
-import { hasRunBeside } from '../../api/write-beside.ts'
+import { hasRunBeside } from '../../api/tasks/write-beside.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { FreeGenericResources, type GenericResources } from './generic-resources.ts'
 import { awaitsSharedResources, type SlotRoom, slotKey, slotRoom } from './slot-room.ts'

@@ -1,7 +1,7 @@
 // Keeps the task of a joiner on the node of the task that it joins (tasks/pods.ts).
 
 import type { Task } from '../../api/objects.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { ownerTasksOf, taskToJoin, usesHostNetwork } from '../tasks/pods.ts'

@@ -1,10 +1,10 @@
 // A new writer gets no node while a task of a removed service may still write to the same place on shared storage, because the two may be
 // one program under two names. On a node's own disk, the worker keeps them apart (worker/volumes/conflicting-writer.ts).
 
-import { overlaps } from '../../api/bind-sources.ts'
-import { dataMounts } from '../../api/data-mounts.ts'
+import { overlaps } from '../../api/mounts/bind-sources.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { writtenPlaces } from '../../api/mounts/written-places.ts'
 import type { Task } from '../../api/objects.ts'
-import { writtenPlaces } from '../../api/written-places.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown, mayRun } from '../tasks/slots.ts'
 import type { Waiting } from './dependencies.ts'

@@ -2,8 +2,8 @@
 // backup of an empty directory would succeed, unless its constraints send it elsewhere. Any other task only prefers that node, because it may
 // work with a directory of its own.
 
-import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../api/bind-sources.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
+import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../api/mounts/bind-sources.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'

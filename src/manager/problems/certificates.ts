@@ -1,7 +1,7 @@
 // Web certificates that are not being renewed, and user certificates that expire soon.
 
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { certificateState } from '../http/certificate-state.ts'
 import { routeTable } from '../http/route-table.ts'

@@ -1,6 +1,6 @@
 // Reports a single database server that has got more replicas. This is only a hint, because the user may want separate databases.
 
-import { acceptingAdvice, SPLIT_DATA, scalingBack } from '../../api/empty-replicas-text.ts'
+import { acceptingAdvice, SPLIT_DATA, scalingBack } from '../../api/database/empty-replicas-text.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'

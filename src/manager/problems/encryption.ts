@@ -1,6 +1,6 @@
 // Reports unencrypted traffic over public addresses, and nodes that keep the cluster from encrypting.
 
-import { sendsEncrypted, talkInPublic } from '../../api/cluster-encryption.ts'
+import { sendsEncrypted, talkInPublic } from '../../api/networks/cluster-encryption.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { parseTime } from '../../lib/time/clock.ts'

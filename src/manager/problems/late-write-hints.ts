@@ -3,7 +3,7 @@
 
 import type { Service, Volume } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { lateWritesOf } from '../volumes/records/late-writes.ts'

@@ -1,11 +1,11 @@
 // Reports data that `up` has started a project without. This is only a hint, because the user may want a fresh start.
 
-import { EMPTY_FOLDER } from '../../api/bind-sources.ts'
-import { dismissingCommand, leftDataSummary, takingAdvice, takingCommand } from '../../api/left-data.ts'
+import { EMPTY_FOLDER } from '../../api/mounts/bind-sources.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { isFolder } from '../../api/stored-folders.ts'
+import { dismissingCommand, leftDataSummary, takingAdvice, takingCommand } from '../../api/projects/left-data.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { claimants } from '../volumes/records/claimants.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'

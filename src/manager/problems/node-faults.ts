@@ -6,9 +6,9 @@ import {
   EXTERNAL_REFUSED,
   EXTERNAL_UNKNOWN,
   FATAL_PROBLEMS,
-} from '../../api/data-plane.ts'
-import { bytesText, spaceLeftText } from '../../api/disk-pressure.ts'
-import { MEMORY_KILL_NOTICE_MS } from '../../api/node-troubles.ts'
+} from '../../api/networks/data-plane.ts'
+import { bytesText, spaceLeftText } from '../../api/nodes/disk-pressure.ts'
+import { MEMORY_KILL_NOTICE_MS } from '../../api/nodes/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { isKilledByNode } from '../../api/observe/task-cause.ts'

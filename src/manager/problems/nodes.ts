@@ -1,15 +1,15 @@
 // Nodes that are absent or exist twice, and what that means for the managers' quorum.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { runsNothing } from '../../api/engine-outage.ts'
-import { isBypassedAsMissing, isSpared, SPARED } from '../../api/missing-node.ts'
 import type { Node, Task } from '../../api/objects.ts'
+import { runsNothing } from '../../api/observe/engine-outage.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { isBypassedAsMissing, isSpared, SPARED } from '../tasks/missing-node.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 import { usersOf } from '../volumes/records/volume-users.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts, RESTORE_ADDRESS } from './problem.ts'

@@ -1,6 +1,6 @@
 // Network problems: broken paths between nodes, a firewall that drops forwarded packets, a full conntrack table, and dead name servers.
 
-import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../api/cluster-encryption.ts'
+import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../api/networks/cluster-encryption.ts'
 import {
   ADDRESS_GONE,
   type BrokenPath,
@@ -9,10 +9,10 @@ import {
   FORWARDING_OFF,
   TUNNEL_DROPPED,
   UPSTREAM_DNS_DEAD,
-} from '../../api/data-plane.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+} from '../../api/networks/data-plane.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'

@@ -3,7 +3,7 @@
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { TIMES } from '../../api/times.ts'
 import { beforeCommand } from '../../lib/text/before-command.ts'
 import { shellText } from '../../lib/text/shell-text.ts'

@@ -1,6 +1,6 @@
 // External services whose host a node refuses, because its address leads into a node or a network.
 
-import { EXTERNAL_REFUSED } from '../../api/data-plane.ts'
+import { EXTERNAL_REFUSED } from '../../api/networks/data-plane.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { hostReports } from '../diagnosis/host-reports.ts'

@@ -2,9 +2,9 @@
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
-import { dependenciesOf } from '../../api/depends-on.ts'
-import { targetPorts } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { dependenciesOf } from '../../api/stacks/depends-on.ts'
+import { targetPorts } from '../../api/tasks/listening.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { platform } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,8 +1,8 @@
 // Reminds of a rollout that has not ended, and of an upgrade that pins the feature level. Neither is a problem: the rollout may be
 // running, and a user may keep the way back open for days.
 
+import { FINISH_COMMAND, pinsLevel, ROLLOUT_COMMANDS, rolloutOf } from '../../api/cluster/rollout.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
-import { FINISH_COMMAND, pinsLevel, ROLLOUT_COMMANDS, rolloutOf } from '../../api/rollout.ts'
 import type { StoreView } from '../store/types.ts'
 
 export function rolloutHints(view: StoreView): readonly HintJson[] {

@@ -1,12 +1,12 @@
 // Services that lack replicas, keep failing, do not get what their spec asks for, or whose routes keep answering with 5xx or hang.
 
 import { failureHint } from '../../api/convergence/slot-condition.ts'
-import { withRollbackWarning } from '../../api/external-rollback.ts'
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
-import { listenWarning } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { restartSettings } from '../../api/restart-settings.ts'
+import { withRollbackWarning } from '../../api/services/external-rollback.ts'
+import { restartSettings } from '../../api/services/restart-settings.ts'
+import { listenWarning } from '../../api/tasks/listening.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { routeErrors, routeErrorsText } from '../http/route-errors.ts'

@@ -1,7 +1,7 @@
 // Names the nodes whose engine comes from a snap. That is no problem, because their tasks run.
 
+import { SNAP_ENGINE, SNAP_ENGINE_ADVICE } from '../../api/nodes/snap-engine.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
-import { SNAP_ENGINE, SNAP_ENGINE_ADVICE } from '../../api/snap-engine.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 import { command } from './problem.ts'

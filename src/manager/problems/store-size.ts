@@ -1,6 +1,6 @@
 // Reports a store that is near or over one of its size limits.
 
-import { bytesText } from '../../api/disk-pressure.ts'
+import { bytesText } from '../../api/nodes/disk-pressure.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { objectBytes } from '../store/object-size.ts'
 import { SIZE_LIMITS, type SizeLimit, usedBytes } from '../store/size-limits.ts'

@@ -2,7 +2,7 @@
 
 import type { Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { EMPTIED_SUFFIX } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeRecovery } from '../../api/volumes/record.ts'

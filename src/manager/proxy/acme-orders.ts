@@ -2,7 +2,6 @@
 // continues an open order and keeps the back-off after a failure.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import type { AcmeSettings } from '../../api/http/acme-settings.ts'
 import { covers } from '../../api/http/route-uses.ts'
 import type { Certificate } from '../../api/objects.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
@@ -12,6 +11,7 @@ import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { validityOf } from '../../lib/net/x509-node.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import { type AcmeClient, challengedName, externalAccountOf, type OrderRequest, trustOf } from '../http/acme-client.ts'
+import type { AcmeSettings } from '../http/acme-settings.ts'
 import { nextAttemptMs, nextFailure, type OrderPlan, orderPlan } from '../http/order-plan.ts'
 import { proxyNodes } from '../http/proxy-service.ts'
 import { routeTable } from '../http/route-table.ts'

@@ -2,12 +2,12 @@
 // certificate announces it this way. Only the renewal time is stored, so a new leader asks about each certificate again.
 
 import { X509Certificate } from 'node:crypto'
-import { acmeSettings } from '../../api/http/acme-settings.ts'
 import type { Certificate } from '../../api/objects.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { validityOf } from '../../lib/net/x509-node.ts'
 import { formatTime, sleep } from '../../lib/time/clock.ts'
 import { trustOf } from '../http/acme-client.ts'
+import { acmeSettings } from '../http/acme-settings.ts'
 import { namedDirectory, renewalIn } from '../http/order-plan.ts'
 import { routeTable } from '../http/route-table.ts'
 import { HOST_PREFIX } from '../http/web-certificates.ts'

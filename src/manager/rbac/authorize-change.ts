@@ -8,7 +8,7 @@ import type { Config, Network, Release, Revision, Secret, Service, StoreObject }
 import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'

@@ -1,10 +1,10 @@
 // Applies a caller's rights to the plan of a deployment. All steps are authorized before the first is applied, so that a stack that breaks
 // a rule changes nothing.
 
-import { storedServiceSpec } from '../../api/defaults.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import type { PlannedAction, WantedService, WantedStack } from '../../api/stack-plan.ts'
+import type { PlannedAction, WantedService, WantedStack } from '../../api/stacks/stack-plan.ts'
+import { storedServiceSpec } from '../../api/validation/defaults.ts'
 import { networkCreateDecoder, networkSpecOf } from '../../api/validation/object-decoders.ts'
 import { payloadLabels, withKept, withReferences } from '../../planner/plan-stack.ts'
 import { findOptional } from '../store/lookup.ts'

@@ -1,6 +1,6 @@
 // Checks that a task is confined to its stack, because a command that runs in a task has all rights of that task.
 
-import type { SlotSpec } from '../../api/data-mounts.ts'
+import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { StoreView } from '../store/types.ts'
 import { serviceViolations } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'

@@ -3,7 +3,7 @@
 import type { Certificate, Network, ObjectKind, ObjectsByKind, StoreObject, Volume } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/rbac/rights.ts'
 import type { Annotations, Labels } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { routeTable } from '../http/route-table.ts'
 import { HOST_PREFIX, ROOT_ID } from '../http/web-certificates.ts'
 import type { StoreView } from '../store/types.ts'

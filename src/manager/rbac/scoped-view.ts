@@ -15,7 +15,7 @@ import type {
   Volume,
 } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/rbac/rights.ts'
-import { STACK_LABEL, sharersOf, withSharers } from '../../api/stack-plan.ts'
+import { STACK_LABEL, sharersOf, withSharers } from '../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from '../store/types.ts'

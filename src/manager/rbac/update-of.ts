@@ -1,11 +1,11 @@
 // Classifies an update: it only scales, restarts or rolls back a service, or it deploys something new.
 
-import { serviceSpecWithDefaults } from '../../api/defaults.ts'
+import { decodeLogin } from '../../api/images/registry-login.ts'
 import type { Service } from '../../api/objects.ts'
-import { decodeLogin } from '../../api/registry-login.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { diffSpecs } from '../../api/spec-diff.ts'
-import { isSameSpec, specsEqual } from '../../api/spec-equality.ts'
+import { diffSpecs } from '../../api/specs/spec-diff.ts'
+import { isSameSpec, specsEqual } from '../../api/specs/spec-equality.ts'
+import { serviceSpecWithDefaults } from '../../api/validation/defaults.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 
 /** The parts of a service that an update can change. If `registryAuth` is absent, the stored registry login stays. */

@@ -2,8 +2,8 @@
 // while. The node's record stores when this wait began, so that a new leader neither forgets the wait nor starts it again. The controller's
 // keys are node ids.
 
-import { rebalanceSettings } from '../../api/cluster-settings.ts'
 import type { Node, Service } from '../../api/objects.ts'
+import { rebalanceSettings } from '../../api/settings/cluster-settings.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'

@@ -1,7 +1,7 @@
 // Rules for rebalancing a service: whether its tasks can be moved at all, and whether they can be moved now.
 
 import type { Service, Task } from '../../api/objects.ts'
-import { formerNodeName } from '../../api/service-labels.ts'
+import { formerNodeName } from '../../api/services/service-labels.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { sharedPaths } from '../placement/shared-binds.ts'

@@ -2,8 +2,8 @@
 // responses.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import type { StreamRequest } from '../../api/dispatcher.ts'
 import { type AnswerCounts, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
+import type { StreamRequest } from '../../api/messages/dispatcher.ts'
 import type { Release, Task } from '../../api/objects.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'

@@ -1,12 +1,12 @@
 // Rolls back a failed release. The rollback changes only the release's services, and keeps numbers of replicas that a user or an autoscaler
 // has chosen. It never leads a service's names into or out of the cluster, because the side that they lead to may have taken writes.
 
-import { externalHost } from '../../api/external-host.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { ServiceMode } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import { isSameVersion } from '../rbac/update-of.ts'

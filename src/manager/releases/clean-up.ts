@@ -3,9 +3,9 @@
 
 import { LIMITS } from '../../api/limits.ts'
 import type { Release } from '../../api/objects.ts'
-import { PROJECT_PATH_LABEL } from '../../api/project-files.ts'
 import type { CleanedObject } from '../../api/releases/records.ts'
-import { STACK_LABEL, type StackPlan, VERSION_OF_LABEL, type WantedStack } from '../../api/stack-plan.ts'
+import { PROJECT_PATH_LABEL } from '../../api/stacks/project-files.ts'
+import { STACK_LABEL, type StackPlan, VERSION_OF_LABEL, type WantedStack } from '../../api/stacks/stack-plan.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

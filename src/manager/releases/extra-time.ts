@@ -4,8 +4,8 @@
 
 import { RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import { placedStartMs } from '../../api/convergence/slot-task.ts'
-import { checkWaitMs } from '../../api/early-health.ts'
 import type { Release, Task } from '../../api/objects.ts'
+import { checkWaitMs } from '../../api/tasks/early-health.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'

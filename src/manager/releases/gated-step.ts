@@ -2,6 +2,11 @@
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { LIMITS } from '../../api/limits.ts'
+import type { Release, Service, Task } from '../../api/objects.ts'
+import type { ReleaseStep } from '../../api/releases/records.ts'
+import { type Route, routeUrl } from '../../api/routes/route.ts'
+import { progressDeadlineMs } from '../../api/services/service-labels.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import {
   CLOSED_MAX_MS,
   CLOSED_NOTICE_MS,
@@ -9,12 +14,7 @@ import {
   MAY_BE_MIGRATING,
   portsText,
   targetPorts,
-} from '../../api/listening.ts'
-import type { Release, Service, Task } from '../../api/objects.ts'
-import type { ReleaseStep } from '../../api/releases/records.ts'
-import { type Route, routeUrl } from '../../api/routes/route.ts'
-import { progressDeadlineMs } from '../../api/service-labels.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
+} from '../../api/tasks/listening.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { routeTable } from '../http/route-table.ts'
 import { portOfRoute, routeReader } from '../http/service-routes.ts'

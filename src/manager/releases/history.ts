@@ -2,10 +2,10 @@
 
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import { isRunService } from '../../api/projects/run-service.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import { isRunService } from '../../api/run-service.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { isSameSpec, specsEqual } from '../../api/spec-equality.ts'
+import { isSameSpec, specsEqual } from '../../api/specs/spec-equality.ts'
 import { isScoped } from '../rbac/scoped-view.ts'
 import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'

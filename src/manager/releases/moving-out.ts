@@ -2,8 +2,8 @@
 // converged at once, although its tasks still run.
 
 import { LAST_TASK_MS, lastTaskText } from '../../api/external/last-task-text.ts'
-import { externalHost } from '../../api/external-host.ts'
 import type { Release, Service } from '../../api/objects.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'

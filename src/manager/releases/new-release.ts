@@ -2,7 +2,7 @@
 
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ReleaseRecord, RevisionRecord } from '../../api/releases/records.ts'
-import { isSameSpec } from '../../api/spec-equality.ts'
+import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'

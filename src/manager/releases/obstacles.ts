@@ -1,13 +1,13 @@
 // Finds what a release needs from the services that it removes: their ports, routes, addresses, data and reserved resources.
 
-import { overlaps } from '../../api/bind-sources.ts'
-import { writtenVolumes } from '../../api/data-mounts.ts'
+import { overlaps } from '../../api/mounts/bind-sources.ts'
+import { writtenVolumes } from '../../api/mounts/data-mounts.ts'
+import { writtenPlaces } from '../../api/mounts/written-places.ts'
+import { staticAddresses } from '../../api/networks/static-addresses.ts'
 import { heldVirtualIps, occupiesNode, ownPorts } from '../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
-import { staticAddresses } from '../../api/static-addresses.ts'
-import { writtenPlaces } from '../../api/written-places.ts'
 import { routeClaim, routeReader } from '../http/service-routes.ts'
 import { NodeInfo } from '../placement/node-info.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'

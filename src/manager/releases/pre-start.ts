@@ -1,9 +1,9 @@
 // Decides the next action for a service that runs `pre_start` steps before it gets its spec. The stored jobs record the progress.
 
-import { type Dependency, dependenciesOf } from '../../api/depends-on.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { type Dependency, dependenciesOf } from '../../api/stacks/depends-on.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import type { StoreView } from '../store/types.ts'

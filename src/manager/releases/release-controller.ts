@@ -3,7 +3,7 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Service, StoreObject } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'

@@ -1,11 +1,11 @@
 // Decides what a release does with each service.
 
-import { externalHost } from '../../api/external-host.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { isSameSpec } from '../../api/spec-equality.ts'
+import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
 import { runsPreStart } from '../specs/pre-start-warnings.ts'

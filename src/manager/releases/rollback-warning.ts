@@ -1,7 +1,7 @@
 // What a manual rollback to a release would do to the stack's external services.
 
-import { rollbackWarning, type SpecPair } from '../../api/external-rollback.ts'
 import type { Release } from '../../api/objects.ts'
+import { rollbackWarning, type SpecPair } from '../../api/services/external-rollback.ts'
 import type { StoreView } from '../store/types.ts'
 import { revisionsIn } from './history.ts'
 

@@ -2,10 +2,10 @@
 // starts its watches anew, which may delay a step's result but does not change it.
 
 import { ServiceWatch, type Stage } from '../../api/convergence/service-watch.ts'
-import type { NodeJson, TaskJson } from '../../api/docker-json.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withoutOutput } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import type { NodeJson, TaskJson } from '../../api/responses/docker-json.ts'
 import { serviceJson, taskJson } from '../render/render.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,13 +1,13 @@
 // Builds the transaction with which a step gives a service its spec, or removes it. The leader acts for the user who asked for the
 // release, so the step passes the same checks and rules as that user's own request would.
 
-import { externalHost } from '../../api/external-host.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { isSameSpec } from '../../api/spec-equality.ts'
+import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { integerOf } from '../../lib/encoding/exact-json.ts'
 import { assert } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'

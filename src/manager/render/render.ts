@@ -2,25 +2,25 @@
 // (decode.ts and defaults.ts), so they are copied.
 
 import { followsLostNode } from '../../api/convergence/older-texts.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
+import { pressureText } from '../../api/nodes/disk-pressure.ts'
+import { heldVirtualIps } from '../../api/object-facts.ts'
+import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
+import { restartsText } from '../../api/observe/own-restarts.ts'
+import type { TaskWait } from '../../api/observe/task-wait.ts'
+import type { ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
+import { externalHost } from '../../api/services/external-host.ts'
+import { rollbackWarning } from '../../api/services/external-rollback.ts'
+import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
+import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
+import { closedPorts, listenWarning, targetPorts } from '../../api/tasks/listening.ts'
 import {
   DEFAULT_DATA_PATH_PORT,
   DEFAULT_SUBNET_SIZE,
   serviceSpecWithDefaults,
   swarmSpecWithDefaults,
-} from '../../api/defaults.ts'
-import { pressureText } from '../../api/disk-pressure.ts'
-import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
-import { hasEarlyTraffic } from '../../api/early-health.ts'
-import { externalHost } from '../../api/external-host.ts'
-import { rollbackWarning } from '../../api/external-rollback.ts'
-import { LEVELS } from '../../api/feature-levels.ts'
-import { closedPorts, listenWarning, targetPorts } from '../../api/listening.ts'
-import { isNodeLocal } from '../../api/node-local-network.ts'
-import { heldVirtualIps } from '../../api/object-facts.ts'
-import type { Cluster, Config, Endpoint, Meta, Network, Node, Secret, Service, Task } from '../../api/objects.ts'
-import { restartsText } from '../../api/observe/own-restarts.ts'
-import type { TaskWait } from '../../api/observe/task-wait.ts'
-import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
+} from '../../api/validation/defaults.ts'
 import { writeExactJson } from '../../lib/encoding/exact-json.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { tlsInfo } from '../../lib/net/x509-node.ts'

@@ -3,7 +3,7 @@
 
 import type { Task, TaskPlacement } from '../../api/objects.ts'
 import { type TaskWait, waitText } from '../../api/observe/task-wait.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'

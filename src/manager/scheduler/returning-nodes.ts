@@ -1,6 +1,6 @@
 // Holds back the placement of a service's tasks for a few seconds while nodes return, after an election, after a silence, or as new nodes.
 
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { TIMES } from '../../api/times.ts'

@@ -5,10 +5,10 @@
 //
 // New replicas are usually never PENDING, because the orchestrator asks for their nodes before it creates them (`withNodes`).
 
-import { bindSources, overlaps } from '../../api/bind-sources.ts'
+import { bindSources, overlaps } from '../../api/mounts/bind-sources.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { isToRun } from '../../api/spec.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

@@ -1,6 +1,6 @@
 // The scheduler's interface to volumes. The implementation is injected, so the scheduler does not import volumes/.
 
-import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
+import type { DataMount, SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../api/objects.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import type { Filter } from '../placement/filter.ts'

@@ -2,10 +2,10 @@
 // removes a port or a network, it leaves the label for it behind. Such a label has no effect and must not block an update, so only changed
 // labels are checked.
 
+import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX } from '../../api/networks/publish-addresses.ts'
+import { staticAddresses } from '../../api/networks/static-addresses.ts'
 import type { Service } from '../../api/objects.ts'
-import { labelOfPort, namesPort, PUBLISH_LABEL_PREFIX } from '../../api/publish-addresses.ts'
 import type { Labels, PortConfig, ServiceSpec } from '../../api/spec.ts'
-import { staticAddresses } from '../../api/static-addresses.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { addressHolder, rival, unsuitableAddress } from '../addresses/static-addresses.ts'
 import { withoutOldClaims } from '../store/assumed-view.ts'

@@ -1,8 +1,8 @@
 // Checks a service's container options (labels) against the cluster's settings.
 
-import { allowsHostAccess } from '../../api/cluster-settings.ts'
-import { containerLabel, powerfulLabel } from '../../api/container-labels.ts'
+import { containerLabel, powerfulLabel } from '../../api/services/container-labels.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
+import { allowsHostAccess } from '../../api/settings/cluster-settings.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import type { StoreView } from '../store/types.ts'

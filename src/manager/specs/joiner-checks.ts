@@ -1,9 +1,9 @@
 // Checks the spec of a service that runs in the network namespace of another (tasks/pods.ts).
 
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 
 /** @throws {CodedError} INVALID_ARGUMENT */

@@ -2,12 +2,12 @@
 // the spec before it the target of a rollback. During an incident, either effect would replace the tasks that still work with broken ones.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { externalHost } from '../../api/external-host.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { RECOVERED_AFTER_MS } from '../../api/restart-settings.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { externalHost } from '../../api/services/external-host.ts'
+import { RECOVERED_AFTER_MS } from '../../api/services/restart-settings.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { isSameVersion } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'

@@ -4,7 +4,7 @@
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Config, Secret, Service } from '../../api/objects.ts'
 import type { SecretReference, ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL, sharersOf, VERSION_OF_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL, sharersOf, VERSION_OF_LABEL } from '../../api/stacks/stack-plan.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { versionNumber } from '../../planner/plan-stack.ts'
 import { wholeView } from '../rbac/scoped-view.ts'

@@ -1,9 +1,9 @@
 // Warnings about `pre_start` steps that will not run, or not on all of the service's data.
 
-import { dataMounts } from '../../api/data-mounts.ts'
 import { databaseRole } from '../../api/database/role.ts'
 import { PRE_START_LABEL, type PreStartStep, releaseSteps } from '../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../api/hooks/step-container.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'

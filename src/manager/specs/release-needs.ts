@@ -1,11 +1,11 @@
 // Lists the networks, secrets, configs and images that the stored releases refer to. Clean-ups keep them, so that a rollback finds them.
 
-import { imagesOfSpec } from '../../api/images/images-of-spec.ts'
 import type { Release, Revision } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { routedObjects } from '../http/route-objects.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
+import { imagesOfSpec } from '../tasks/images-of-spec.ts'
 
 /** @param releases by default, the releases of all stacks */
 export function specsOfReleases(view: StoreView, releases?: readonly Release[]): readonly ServiceSpec[] {

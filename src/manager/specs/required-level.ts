@@ -1,14 +1,14 @@
 // Refuses a setting while a manager is too old for it. Only new and changed labels are checked, so that a stored label never blocks a
 // command.
 
-import { externalHost } from '../../api/external-host.ts'
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
-import { hasProjectFiles } from '../../api/project-files.ts'
-import { hasSecretVariables } from '../../api/secret-variables.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import { labelsOfService, levelFor, type ScopedLabels } from '../../api/settings/needs.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
+import { hasSecretVariables } from '../../api/specs/secret-variables.ts'
+import { hasProjectFiles } from '../../api/stacks/project-files.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'
 import type { StoreView } from '../store/types.ts'
 import { isDown } from '../tasks/slots.ts'

@@ -1,12 +1,12 @@
 // Checks the routes of a new or updated service against the store.
 
-import { externalHost } from '../../api/external-host.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { isSameUse, kindOf } from '../../api/http/route-uses.ts'
 import { specsInUse } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import { routeUrl } from '../../api/routes/route.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { externalHost } from '../../api/services/external-host.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { HTTP_LABEL } from '../../api/settings/routes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'

@@ -3,7 +3,7 @@
 import { isSameUse, isWellFormed, kindOf, parseFor, type RouteUse } from '../../api/http/route-uses.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { validityOf } from '../../lib/net/x509-node.ts'
 import { parseTime } from '../../lib/time/clock.ts'

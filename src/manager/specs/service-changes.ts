@@ -1,13 +1,13 @@
 // Checks a service's spec and builds the transaction that stores it. Requests and releases both write services this way.
 
-import { storedServiceSpec } from '../../api/defaults.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
+import { paddedLogin } from '../../api/images/registry-login.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
-import { paddedLogin } from '../../api/registry-login.ts'
 import type { ServiceMode, ServiceSpec } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
+import { storedServiceSpec } from '../../api/validation/defaults.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 import { managerRefusal, refusal } from '../../api/validation/refusal.ts'
 import { validateServiceSize } from '../../api/validation/sizes.ts'

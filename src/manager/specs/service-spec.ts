@@ -2,8 +2,8 @@
 // ports that are in use, and secrets that must exist.
 
 import { databaseLabelProblem, serviceLabelProblem, volumeLabelProblem } from '../../api/label-checks.ts'
+import { socketRoleProblem } from '../../api/mounts/socket-checks.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
-import { socketRoleProblem } from '../../api/socket-checks.ts'
 import type { ContainerSpec, HealthConfig, Resources, ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
 import { parseConstraint } from '../../api/validation/constraint.ts'
 import { isImageReference } from '../../api/validation/image-reference.ts'

@@ -2,11 +2,11 @@
 // stopped a running task. A value that the service already has is never refused, so that it can still be updated and scaled.
 
 import { constants } from 'node:os'
-import { isVolumeName } from '../../api/data-mounts.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { packedMountsProblem } from '../../api/project-files.ts'
-import { variableOf, variableTargetProblem, variableValueProblem } from '../../api/secret-variables.ts'
+import { isVolumeName } from '../../api/mounts/data-mounts.ts'
 import type { ContainerSpec, MountSpec, SecretReference, ServiceSpec } from '../../api/spec.ts'
+import { variableOf, variableTargetProblem, variableValueProblem } from '../../api/specs/secret-variables.ts'
+import { packedMountsProblem } from '../../api/stacks/project-files.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,10 +1,10 @@
 // Checks the cluster's spec, with Swarm's error texts.
 
-import { resumesTasks } from '../../api/cluster-settings.ts'
-import { MINIMUM_CERTIFICATE_EXPIRY_NS } from '../../api/defaults.ts'
 import { clusterSettingProblem } from '../../api/label-checks.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
+import { resumesTasks } from '../../api/settings/cluster-settings.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
+import { MINIMUM_CERTIFICATE_EXPIRY_NS } from '../../api/validation/defaults.ts'
 import { invalidArgument, refusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { backupTimingProblem } from '../cron/backup-timing.ts'

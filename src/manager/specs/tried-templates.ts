@@ -2,8 +2,8 @@
 // the service. So the API refuses the service, before an update stops a running task.
 
 import { LIMITS } from '../../api/limits.ts'
+import { expandContainerSpec, expandText, type TemplateContext } from '../../api/services/task-template.ts'
 import type { ContainerSpec, ServiceSpec } from '../../api/spec.ts'
-import { expandContainerSpec, expandText, type TemplateContext } from '../../api/task-template.ts'
 import { hostnameProblem } from '../../api/validation/names.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // Whether a task runs its service's current spec.
 
 import type { Task } from '../../api/objects.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'

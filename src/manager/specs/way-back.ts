@@ -2,7 +2,7 @@
 
 import type { Service } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'

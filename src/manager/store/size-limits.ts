@@ -1,9 +1,9 @@
 // Refuses the requests of users that would make the store too large for a backup. The leader decides this before it proposes, so a
 // larger store still loads, and the managers' own writes are never refused.
 
-import { bytesText } from '../../api/disk-pressure.ts'
 import { OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { LIMITS } from '../../api/limits.ts'
+import { bytesText } from '../../api/nodes/disk-pressure.ts'
 import type { ObjectKind, StoreObject } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'

@@ -1,7 +1,7 @@
 // The leader's write path. Many small writes need only one disk sync, because transactions share an entry if they are
 // proposed at the same moment, or if they have to wait because too many entries are being committed.
 
-import { MAX_RECORD_BYTES } from '../../api/audit.ts'
+import { MAX_RECORD_BYTES } from '../../api/cluster/audit.ts'
 import { requireLevel } from '../../api/feature-levels.ts'
 import { KINDS } from '../../api/kinds/kinds.ts'
 import type { Cluster } from '../../api/objects.ts'

@@ -1,9 +1,9 @@
 // Which bind mounts of a replica keep data on a node. Without the label `io.swarmctl.binds`, a replica stays with that data as long as it
 // can (placement/bind-home-filter.ts). With `stay`, the rules for volumes apply instead, and with `anywhere` no rule does.
 
-import { type BindSource, bindSources, EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
-import type { SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
+import { type BindSource, bindSources, EMPTY_FOLDER, overlaps } from '../../api/mounts/bind-sources.ts'
+import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'

@@ -4,7 +4,7 @@
 import { ownPorts } from '../../api/object-facts.ts'
 import type { Service } from '../../api/objects.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { liveSpecOf } from './live-specs.ts'

@@ -1,7 +1,7 @@
 // Tells whether the replicas of a database server each have data of their own, and know nothing of each other.
 
-import { dataMounts } from '../../api/data-mounts.ts'
 import { databaseLabel, databaseRole } from '../../api/database/role.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import { VOLUME } from '../../api/settings/volumes.ts'

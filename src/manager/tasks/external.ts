@@ -1,7 +1,7 @@
 // When the names and routes of a service lead to the host outside the cluster that its label names.
 
-import { externalHost } from '../../api/external-host.ts'
 import type { Service } from '../../api/objects.ts'
+import { externalHost } from '../../api/services/external-host.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from './serving.ts'
 

@@ -1,11 +1,11 @@
 // The folders in which a database server may find its data, and which of them the operator has given up. Only the folder of a removed
 // service can be given up.
 
-import { EMPTY_FOLDER, overlaps } from '../../api/bind-sources.ts'
-import type { SlotSpec } from '../../api/data-mounts.ts'
 import type { DatabaseSource } from '../../api/database/source.ts'
+import { EMPTY_FOLDER, overlaps } from '../../api/mounts/bind-sources.ts'
+import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Node, Volume } from '../../api/objects.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'

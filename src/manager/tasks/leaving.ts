@@ -1,10 +1,10 @@
 // Volumes, rebalancings and releases never stop or create a task of a service. They note on it why it should leave, and the orchestrator
 // chooses the moment. The orchestrator notes there what the task still waits for.
 
-import { checkWaitMs } from '../../api/early-health.ts'
 import type { MoveReason, Service, Task } from '../../api/objects.ts'
-import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { progressDeadlineMs } from '../../api/services/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
+import { checkWaitMs } from '../../api/tasks/early-health.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { type Change, updateTo } from '../store/types.ts'
 import { currentUpdateSettings, isRollingBack } from './service-settings.ts'

@@ -1,7 +1,7 @@
 // Finds the secrets, configs and networks that an earlier spec needs and that are gone. Users may remove whatever no current spec refers
 // to, so every return to an earlier spec has to ask here first. All functions need the whole store.
 
-import type { AuditRecord } from '../../api/audit.ts'
+import type { AuditRecord } from '../../api/cluster/audit.ts'
 import type { ServiceSpec, TaskSpec } from '../../api/spec.ts'
 import { PREDEFINED_NETWORKS } from '../addresses/wanted-networks.ts'
 import type { Change, StoreView } from '../store/types.ts'

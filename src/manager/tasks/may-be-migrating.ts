@@ -2,7 +2,7 @@
 // data. So only a limit that the user has set may end such a task.
 
 import type { Service, Task } from '../../api/objects.ts'
-import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { progressDeadlineMs } from '../../api/services/service-labels.ts'
 import { hasEnded, isLive, slotKey } from './slots.ts'
 
 /**

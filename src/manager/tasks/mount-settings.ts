@@ -1,6 +1,6 @@
 // Reads the settings for a slot's volumes, such as the number of copies, from the labels of the cluster, the service and its mounts.
 
-import type { DataMount, SlotSpec } from '../../api/data-mounts.ts'
+import type { DataMount, SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Service, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'

@@ -1,10 +1,10 @@
 // Decides which registry login a service has after an update or a rollback. Docker stores whatever it gets, so after one deployment from a
 // machine that is not logged in, a service fails as soon as a node must pull its image.
 
+import { decodeLogin, hasCredentials, paddedLogin, registryHost } from '../../api/images/registry-login.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { decodeLogin, hasCredentials, paddedLogin, registryHost } from '../../api/registry-login.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
 
 const DOCKER_HUB_HOSTS: ReadonlySet<string> = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io'])

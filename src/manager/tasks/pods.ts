@@ -2,11 +2,11 @@
 // is bound to one task of the owner for life: its worker ends it with that task, and its successor joins the owner's next task.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
-import { isClosed } from '../../api/listening.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import type { Labels } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { isClosed } from '../../api/tasks/listening.ts'
 import type { StoreView } from '../store/types.ts'
 import { getsTraffic } from './serving.ts'
 import { isLive, newest } from './slots.ts'

@@ -5,9 +5,9 @@
 // continues with them.
 
 import type { Service, Task } from '../../api/objects.ts'
-import { delayAfterMs, FAILURES_BEFORE_BACKOFF, restartSettings } from '../../api/restart-settings.ts'
-import { restartMaxDelayMs } from '../../api/service-labels.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { delayAfterMs, FAILURES_BEFORE_BACKOFF, restartSettings } from '../../api/services/restart-settings.ts'
+import { restartMaxDelayMs } from '../../api/services/service-labels.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 
 /**

@@ -3,12 +3,12 @@
 // release or the leader.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
-import { mayBeShared } from '../../api/data-mounts.ts'
 import { databaseRole } from '../../api/database/role.ts'
+import { mayBeShared } from '../../api/mounts/data-mounts.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { mountsOnData } from './server-steps.ts'
 import { serviceRole } from './service-role.ts'

@@ -1,6 +1,5 @@
 // Gives `databaseRole` the facts that only the store has.
 
-import type { SlotSpec } from '../../api/data-mounts.ts'
 import type { DataPlace } from '../../api/database/place.ts'
 import {
   DATABASE_LABEL,
@@ -13,8 +12,9 @@ import {
 import { reportedPlace } from '../../api/database/source.ts'
 import { isTwin, programOf } from '../../api/database/twin.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
+import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { repositoryOfImage } from '../../api/validation/image-reference.ts'
 import type { StoreView } from '../store/types.ts'
 import { isAwaitedToComplete } from './migrations.ts'

@@ -1,8 +1,8 @@
 // Reads a service's settings from its spec and fills in Docker Swarm's defaults, because specs are stored as the user sent them.
 
-import { DEFAULT_STOP_GRACE_NS } from '../../api/defaults.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec, TaskSpec, UpdateConfig } from '../../api/spec.ts'
+import { DEFAULT_STOP_GRACE_NS } from '../../api/validation/defaults.ts'
 import type { StoreView } from '../store/types.ts'
 
 const NANOS_PER_MS = 1_000_000

@@ -1,10 +1,10 @@
 // Which tasks other nodes may reach. Decisions about a version ask `serves` in api/convergence/slot-task.ts instead.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { hasEarlyTraffic } from '../../api/early-health.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, isToRun } from '../../api/spec.ts'
+import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
 import { isRunning } from './slots.ts'
 
 /**

@@ -1,9 +1,9 @@
 // Says which data a stopping task leaves open to other services. A service that is removed or scaled to 0 may live on under another name,
 // and one that has lost a mount may have passed it on. So such tasks keep that data to themselves until they have ended.
 
+import { writtenData } from '../../api/mounts/written-places.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
-import { writtenData } from '../../api/written-places.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeetsExpressions } from './constraint.ts'
 import { mountSettings, slotOf } from './mount-settings.ts'

@@ -2,7 +2,7 @@
 
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'
 import type { Task } from '../../api/objects.ts'
-import { drainTimeMs } from '../../api/service-labels.ts'
+import { drainTimeMs } from '../../api/services/service-labels.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { stopGraceMs } from './service-settings.ts'
 import { isLive, mayRun } from './slots.ts'

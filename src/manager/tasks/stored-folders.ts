@@ -1,10 +1,10 @@
 // Relates the folders that backups include to the services that write to them.
 
-import { bindSources, isWithin } from '../../api/bind-sources.ts'
-import { type DataMount, dataMounts, type SlotSpec } from '../../api/data-mounts.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
+import { bindSources, isWithin } from '../../api/mounts/bind-sources.ts'
+import { type DataMount, dataMounts, type SlotSpec } from '../../api/mounts/data-mounts.ts'
+import { isFolder, isStoredMount, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Node, Service, Volume } from '../../api/objects.ts'
-import { isFolder, isStoredMount, pathOfFolder } from '../../api/stored-folders.ts'
 import type { StoreView } from '../store/types.ts'
 import { slotOf } from './mount-settings.ts'
 import { isJob } from './service-settings.ts'

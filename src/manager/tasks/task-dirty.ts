@@ -1,14 +1,14 @@
 // Decides whether a task is out of date, because the service's spec has changed in a relevant way since the task was created.
 
-import { sameContainerOptions } from '../../api/container-labels.ts'
 import { sameTaskHooks } from '../../api/hooks/task-hooks.ts'
-import { withoutImageVolumes } from '../../api/image-volumes.ts'
+import { withoutImageVolumes } from '../../api/mounts/image-volumes.ts'
+import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
+import { sameHostAddresses } from '../../api/networks/publish-addresses.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
-import { sameHostAddresses } from '../../api/publish-addresses.ts'
-import { checksReadiness, networkOwnerName } from '../../api/service-labels.ts'
-import { hasSocketRole } from '../../api/socket-checks.ts'
+import { sameContainerOptions } from '../../api/services/container-labels.ts'
+import { checksReadiness, networkOwnerName } from '../../api/services/service-labels.ts'
 import type { TaskSpec } from '../../api/spec.ts'
-import { specsEqual } from '../../api/spec-equality.ts'
+import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { nodeMeetsExpressions } from './constraint.ts'
 

@@ -1,7 +1,7 @@
 // Tells which update or rollback of a service is in progress, and in which order it replaces tasks. Each update or rollback belongs to one
 // version of the service's spec.
 
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service, UpdateProgress } from '../../api/objects.ts'
 import type { UpdateState } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,7 +1,7 @@
 // Says whether a stopping task keeps its successor from starting. Its worker cannot tell, because the successor may be on another node.
 
 import type { Task } from '../../api/objects.ts'
-import { hasRunBeside } from '../../api/write-beside.ts'
+import { hasRunBeside } from '../../api/tasks/write-beside.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
 

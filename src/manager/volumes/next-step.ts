@@ -1,8 +1,8 @@
 // Decides the next step for a group of volumes from the store alone, so that a new leader continues where the last one has stopped.
 
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../api/objects.ts'
-import { isFolder } from '../../api/stored-folders.ts'
 import type { LeftVolume, VolumeMove, VolumeProblem } from '../../api/volumes/record.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'

@@ -3,7 +3,7 @@
 // and RESTORES.
 
 import { setMaxListeners } from 'node:events'
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'

@@ -1,9 +1,9 @@
 // Interface through which swarmd controls its node's data plane, which runs in another process (swarmd-net). The
 // class NetClient implements it.
 
-import type { DataPlaneProblem, DataPlaneReport } from '../../api/data-plane.ts'
-import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
-import type { WitnessCommand } from '../../api/witness.ts'
+import type { WitnessCommand } from '../../api/messages/witness.ts'
+import type { DataPlaneProblem, DataPlaneReport } from '../../api/networks/data-plane.ts'
+import type { ProbeAnswer, ProbeRequest } from '../../api/networks/network-check.ts'
 import type { TlsCredentials } from '../../lib/net/tls.ts'
 import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
@@ -106,7 +106,7 @@ export interface DataPlane {
 
 /**
  * Controls the witness: the part of swarmd-net that watches the node's containers and reports to the leader while swarmd is stopped
- * (api/witness.ts). No method throws, and no method starts swarmd-net.
+ * (api/messages/witness.ts). No method throws, and no method starts swarmd-net.
  */
 export interface WitnessControl {
   /** @returns whether the witness has reached a leader */

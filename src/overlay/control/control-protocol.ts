@@ -2,8 +2,8 @@
 // answer. Both programs normally have the same version. Only `Version` and `Upgrade` must work between
 // different versions, since swarmd uses them to replace an older or newer swarmd-net.
 
-import type { DataPlaneReport } from '../../api/data-plane.ts'
-import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
+import type { DataPlaneReport } from '../../api/networks/data-plane.ts'
+import type { ProbeAnswer, ProbeRequest } from '../../api/networks/network-check.ts'
 import type { EngineLocation } from '../driver/engine-api.ts'
 import type { DesiredChange } from '../records/desired-state.ts'
 import type { DataPlaneFacts, DataPlaneStatistics, DrainOptions, WitnessCall } from './client.ts'

@@ -2,8 +2,8 @@
 // sends the desired state, with retries. It keeps a copy of this state, since a new swarmd-net process must first
 // receive all of it.
 
-import { type DataPlaneReport, dataPlaneKey } from '../../api/data-plane.ts'
-import type { ProbeAnswer, ProbeRequest } from '../../api/network-check.ts'
+import { type DataPlaneReport, dataPlaneKey } from '../../api/networks/data-plane.ts'
+import type { ProbeAnswer, ProbeRequest } from '../../api/networks/network-check.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'

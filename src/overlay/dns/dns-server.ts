@@ -4,7 +4,7 @@
 
 import type dgram from 'node:dgram'
 import type net from 'node:net'
-import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
+import type { DataPlaneKey, DataPlaneProblem } from '../../api/networks/data-plane.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'

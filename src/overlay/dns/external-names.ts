@@ -2,7 +2,7 @@
 // only ever asked outside the cluster, so it can equal a service's name without making a loop.
 
 import { type NamedSubnet, networkSubnet, ownSubnets, refusedAddress } from '../../api/external/refused-address.ts'
-import { completeRanges } from '../../api/node-ranges.ts'
+import { completeRanges } from '../../api/networks/node-ranges.ts'
 import { formatAddress, parseAddress, widthOf } from '../../lib/ip/cidr.ts'
 import type { EngineNames } from '../driver/engine-names.ts'
 import type { DesiredState } from '../records/desired-state.ts'

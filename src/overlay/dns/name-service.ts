@@ -4,7 +4,7 @@
 import type { Socket as UdpSocket } from 'node:dgram'
 import { statSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
-import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
+import type { DataPlaneKey, DataPlaneProblem } from '../../api/networks/data-plane.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'

@@ -2,6 +2,13 @@
 // updated, so that the cost of a change does not depend on the number of records.
 
 import {
+  BACKEND_SUFFIX,
+  backendAddress,
+  HELD_ADDRESS,
+  HELD_PREFIX,
+  parseExternalBackend,
+} from '../../api/networks/backend-address.ts'
+import {
   balancedOver,
   type DataPlaneKey,
   leastSuspected,
@@ -9,15 +16,8 @@ import {
   type OverlayEndpoint,
   type OverlayNetwork,
   type OverlayService,
-} from '../../api/data-plane.ts'
-import {
-  BACKEND_SUFFIX,
-  backendAddress,
-  HELD_ADDRESS,
-  HELD_PREFIX,
-  parseExternalBackend,
-} from '../../api/http/backend-address.ts'
-import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
+} from '../../api/networks/data-plane.ts'
+import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/networks/node-ranges.ts'
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { DesiredState } from '../records/desired-state.ts'

@@ -2,7 +2,7 @@
 // waits for a client's query nor outlasts its cause. It does nothing while the node knows no external service.
 
 import { isDeepStrictEqual } from 'node:util'
-import { type DataPlaneProblem, EXTERNAL_REFUSED, EXTERNAL_UNKNOWN } from '../../api/data-plane.ts'
+import { type DataPlaneProblem, EXTERNAL_REFUSED, EXTERNAL_UNKNOWN } from '../../api/networks/data-plane.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Resolved } from './answer.ts'
 import type { Asker, ExternalNames } from './external-names.ts'

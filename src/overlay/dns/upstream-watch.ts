@@ -1,7 +1,7 @@
 // Detects that the node's upstream name servers are down. One failed lookup proves nothing, since a single domain may be at fault. So after
 // a failure, this class queries the root zone until the servers answer any query. It sends nothing while lookups succeed.
 
-import { type DataPlaneProblem, UPSTREAM_DNS_DEAD } from '../../api/data-plane.ts'
+import { type DataPlaneProblem, UPSTREAM_DNS_DEAD } from '../../api/networks/data-plane.ts'
 import type { Random } from '../../lib/random.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { lookUp, type NameServer, type Transport } from './lookup.ts'

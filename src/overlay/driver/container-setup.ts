@@ -1,7 +1,7 @@
 // Completes the setup of a container on cluster networks: redirects the container's DNS queries from 127.0.0.11 to our name server, renames
 // its links, and corrects the lines for its own host name in its /etc/hosts.
 
-import { completeRanges } from '../../api/node-ranges.ts'
+import { completeRanges } from '../../api/networks/node-ranges.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

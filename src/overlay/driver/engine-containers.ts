@@ -1,7 +1,7 @@
 // Tracks the running containers of the Docker Engine, to learn the names that only the engine knows. Tasks that are only on cluster
 // networks are skipped, since the cluster's records describe them. While the engine is down, the last known state is kept.
 
-import type { NetworkSubnet } from '../../api/data-plane.ts'
+import type { NetworkSubnet } from '../../api/networks/data-plane.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { engineNameServers } from '../engine-settings.ts'

@@ -1,7 +1,7 @@
 // The names that only this node's engine knows: containers on its own networks, such as the bridge of a Compose project, and the
 // aliases of `--link`.
 
-import type { NetworkSubnet } from '../../api/data-plane.ts'
+import type { NetworkSubnet } from '../../api/networks/data-plane.ts'
 import { nameKey } from '../records/name-key.ts'
 
 export interface EngineAttachment {

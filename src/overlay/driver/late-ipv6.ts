@@ -1,7 +1,7 @@
 // Gives running containers their IPv6 address on the gateway network if they have started without one: IPv6 may reach this machine, or
 // another node of the cluster, at any time.
 
-import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
+import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/networks/node-ranges.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep, untilMultipleMs } from '../../lib/time/clock.ts'

@@ -2,8 +2,8 @@
 // when it creates and removes networks and containers. It may repeat a call. After a crash, the second call of
 // a pair may never come, such as Leave after Join.
 
-import { endpointMac, type Ipv6Support } from '../../api/data-plane.ts'
-import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/node-ranges.ts'
+import { endpointMac, type Ipv6Support } from '../../api/networks/data-plane.ts'
+import { completeRanges, DEFAULT_NODE_RANGES } from '../../api/networks/node-ranges.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { carriesIpv6 } from '../kernel/mtu.ts'

@@ -1,7 +1,7 @@
 // Runs `ip`, `bridge`, `nft` and `sysctl` in the host's network namespace or in the data plane's, without blocking the event loop.
 
 import { spawn } from 'node:child_process'
-import { USER_NAMESPACE_REFUSAL, USER_NAMESPACE_TRIAL } from '../../api/user-namespace.ts'
+import { USER_NAMESPACE_REFUSAL, USER_NAMESPACE_TRIAL } from '../../api/nodes/user-namespace.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type CommandResult, Launcher } from './launcher.ts'

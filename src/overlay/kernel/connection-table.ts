@@ -1,6 +1,6 @@
 // Notices a full conntrack table. The kernel then drops new connections, which looks like the work of a firewall.
 
-import { CONNTRACK_FULL, type DataPlaneProblem } from '../../api/data-plane.ts'
+import { CONNTRACK_FULL, type DataPlaneProblem } from '../../api/networks/data-plane.ts'
 import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import type { Commands } from './commands.ts'
 

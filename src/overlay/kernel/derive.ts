@@ -1,14 +1,14 @@
 // Derives the kernel entries (links, addresses, neighbours, routes) of one record of the desired state. Other state
 // that these entries depend on is passed as DeriveContext.
 
-import type { EncryptionStage } from '../../api/cluster-encryption.ts'
+import type { EncryptionStage } from '../../api/networks/cluster-encryption.ts'
 import {
   endpointMac,
   type OverlayEndpoint,
   type OverlayNetwork,
   type OverlayService,
   type Peer,
-} from '../../api/data-plane.ts'
+} from '../../api/networks/data-plane.ts'
 import { containsAddress, parseAddress, parseCidr, shortAddress } from '../../lib/ip/cidr.ts'
 import {
   attachmentMac,

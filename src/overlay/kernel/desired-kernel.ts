@@ -2,7 +2,7 @@
 // of a change does not depend on the number of records. A change of a network, a node's address or the smallest
 // MTU also updates the entries of records that depend on it.
 
-import type { DataPlaneKey, OverlayNetwork, Peer } from '../../api/data-plane.ts'
+import type { DataPlaneKey, OverlayNetwork, Peer } from '../../api/networks/data-plane.ts'
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'

@@ -2,7 +2,7 @@
 // its rules, but the engine writes its own only when it starts.
 
 import { readFile } from 'node:fs/promises'
-import { type DataPlaneProblem, ENGINE_RULES_LOST } from '../../api/data-plane.ts'
+import { type DataPlaneProblem, ENGINE_RULES_LOST } from '../../api/networks/data-plane.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { runningEngines } from '../engine-settings.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../records/data-plane-config.ts'

@@ -3,7 +3,7 @@
 // that is still correct.
 
 import { existsSync } from 'node:fs'
-import type { DataPlaneKey, DataPlaneProblem } from '../../api/data-plane.ts'
+import type { DataPlaneKey, DataPlaneProblem } from '../../api/networks/data-plane.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { SharedTurns } from '../../lib/async/shared-turns.ts'
 import { inSlices } from '../../lib/async/slices.ts'

@@ -1,7 +1,7 @@
 // Finds and repairs damage to a node's data plane in the kernel: at once when the Watcher sees some, and otherwise in audits. A full repair
 // also sets the data plane up, since an empty kernel is only the worst damage.
 
-import type { DataPlaneProblem } from '../../api/data-plane.ts'
+import type { DataPlaneProblem } from '../../api/networks/data-plane.ts'
 import type { Mutex } from '../../lib/async/mutex.ts'
 import { inSlices } from '../../lib/async/slices.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // The MTU of overlays: the smallest MTU between nodes, minus the size of the headers that the tunnel adds.
 
-import type { EncryptionStage } from '../../api/cluster-encryption.ts'
-import type { OverlayNetwork, Peer } from '../../api/data-plane.ts'
+import type { EncryptionStage } from '../../api/networks/cluster-encryption.ts'
+import type { OverlayNetwork, Peer } from '../../api/networks/data-plane.ts'
 
 /** Headers that a VXLAN adds: Ethernet 14, VXLAN 8, UDP 8 and IPv4 20 bytes. */
 const VXLAN_OVERHEAD = 50

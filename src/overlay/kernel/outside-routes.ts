@@ -2,7 +2,7 @@
 // outside's 10.0.1.50 would go to the overlay 10.0.1.0/24, whoever sent it. But members use their own link to the overlay, so whatever
 // comes from the gateway network means the outside. Routing rules send those packets to a table in which each overlay leads to the host.
 
-import type { OverlayNetwork } from '../../api/data-plane.ts'
+import type { OverlayNetwork } from '../../api/networks/data-plane.ts'
 import { addressCount, type Cidr, containsCidr, formatCidr, type IpFamily, parseCidr } from '../../lib/ip/cidr.ts'
 import {
   type DataPlaneConfig,

@@ -2,7 +2,7 @@
 // connections from conntrack. Also checks whether other programs have changed the rules.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DataPlaneKey } from '../../api/data-plane.ts'
+import type { DataPlaneKey } from '../../api/networks/data-plane.ts'
 import { inSlices } from '../../lib/async/slices.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

@@ -2,8 +2,8 @@
 // shows the port. These sockets receive nothing, since the host's nftables rules redirect all packets to tasks. If
 // another program already uses a port, this node does not serve the port, and the node's report names the program.
 
-import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/data-plane.ts'
-import { addressAndPort, addressesHere, type NodeAddress } from '../../api/publish-addresses.ts'
+import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/networks/data-plane.ts'
+import { addressAndPort, addressesHere, type NodeAddress } from '../../api/networks/publish-addresses.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

@@ -1,6 +1,6 @@
 // Lists the ports of the host that this node must reserve (reserved-ports.ts).
 
-import type { AddressedPort, PublishedPort } from '../../api/data-plane.ts'
+import type { AddressedPort, PublishedPort } from '../../api/networks/data-plane.ts'
 import { gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, HostModePort, LocalAttachment } from '../records/desired-state.ts'
 import type { HostPort } from './reserved-ports.ts'

@@ -9,7 +9,7 @@ import {
   hasServed,
   type OverlayEndpoint,
   type Peer,
-} from '../../api/data-plane.ts'
+} from '../../api/networks/data-plane.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { type DesiredState, encryptionStage } from '../records/desired-state.ts'

@@ -4,7 +4,7 @@
 import type { Socket } from 'node:dgram'
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { BrokenPath, DataPlaneKey, Peer } from '../../api/data-plane.ts'
+import type { BrokenPath, DataPlaneKey, Peer } from '../../api/networks/data-plane.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

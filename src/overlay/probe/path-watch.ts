@@ -3,7 +3,7 @@
 // without a session misses updates. Its packet rate has a limit that does not depend on the cluster's size.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { BrokenPath, Contact, Peer } from '../../api/data-plane.ts'
+import type { BrokenPath, Contact, Peer } from '../../api/networks/data-plane.ts'
 import { TIMES } from '../../api/times.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, type Timer, untilMultipleMs } from '../../lib/time/clock.ts'

@@ -1,9 +1,9 @@
 // Plans the probes of `swarmctl network check` on one node: the targets, and the network namespace from which each is probed.
 
 import { isIP } from 'node:net'
-import type { Peer } from '../../api/data-plane.ts'
-import type { ProbeRequest, ProbeResult } from '../../api/network-check.ts'
-import { completeRanges } from '../../api/node-ranges.ts'
+import type { Peer } from '../../api/networks/data-plane.ts'
+import type { ProbeRequest, ProbeResult } from '../../api/networks/network-check.ts'
+import { completeRanges } from '../../api/networks/node-ranges.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'

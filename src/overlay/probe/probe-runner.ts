@@ -1,7 +1,7 @@
 // Runs the planned probes in one `swarmd-net probe` process for each network namespace. At most PARALLEL of them run at a time.
 
 import { spawn } from 'node:child_process'
-import type { ProbeAnswer, ProbeResult } from '../../api/network-check.ts'
+import type { ProbeAnswer, ProbeResult } from '../../api/networks/network-check.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { nodeProgram } from '../../lib/process/node-program.ts'
 import { hostCommand } from '../kernel/commands.ts'

@@ -3,7 +3,7 @@
 
 import { createSocket } from 'node:dgram'
 import { connect, isIP } from 'node:net'
-import type { ProbeResult, ProbeState } from '../../api/network-check.ts'
+import type { ProbeResult, ProbeState } from '../../api/networks/network-check.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { ProbeTarget } from './probe-plan.ts'

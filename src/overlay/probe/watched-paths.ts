@@ -1,6 +1,6 @@
 // Derives from the records what a node must watch: the paths to its peers, their tasks, and its own tasks. Pure.
 
-import { hasServed, type OverlayEndpoint, type Peer } from '../../api/data-plane.ts'
+import { hasServed, type OverlayEndpoint, type Peer } from '../../api/networks/data-plane.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
 import { gatewayNetwork } from '../records/data-plane-config.ts'

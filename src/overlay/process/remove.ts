@@ -2,7 +2,7 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
 import { poll } from '../../lib/async/poll.ts'
 import { silentLog } from '../../lib/log.ts'
 import { SocketLock } from '../../lib/process/socket-lock.ts'

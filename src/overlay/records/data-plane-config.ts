@@ -1,9 +1,9 @@
 // Names, numbers and addresses of a node's data plane in the kernel. The code for links and routes, the nftables rules, the name server and
 // the network driver all take them from here, so that they agree.
 
-import { encryptedPortOf, sendsEncrypted } from '../../api/cluster-encryption.ts'
-import { endpointMac, type OverlayNetwork, type Peer } from '../../api/data-plane.ts'
-import { completeRanges, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
+import { encryptedPortOf, sendsEncrypted } from '../../api/networks/cluster-encryption.ts'
+import { endpointMac, type OverlayNetwork, type Peer } from '../../api/networks/data-plane.ts'
+import { completeRanges, halvesOf, type NodeRanges } from '../../api/networks/node-ranges.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { blockOf } from '../../lib/ip/address-block.ts'
 import { type Cidr, formatAddress, formatCidr, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'

@@ -1,7 +1,7 @@
 // The desired state of this node's data plane: records that swarmd sends to swarmd-net, first all of them, then increments. swarmd-net
 // keeps them on disk (StateFile), so that it can start without swarmd.
 
-import type { EncryptionStage } from '../../api/cluster-encryption.ts'
+import type { EncryptionStage } from '../../api/networks/cluster-encryption.ts'
 import {
   type DataPlaneKey,
   type DataPlaneRecord,
@@ -10,8 +10,8 @@ import {
   type OverlayNetwork,
   type OverlayService,
   type Peer,
-} from '../../api/data-plane.ts'
-import type { NodeRanges } from '../../api/node-ranges.ts'
+} from '../../api/networks/data-plane.ts'
+import type { NodeRanges } from '../../api/networks/node-ranges.ts'
 
 /** This node's own data; undefined in DesiredState while the node is in no cluster. */
 export interface Self {
@@ -55,7 +55,7 @@ export interface HostModePort {
   readonly published: number
   readonly target: number
   /**
-   * Addresses, subnets and interfaces on which the port is open, see api/publish-addresses.ts; absent: all addresses.
+   * Addresses, subnets and interfaces on which the port is open, see api/networks/publish-addresses.ts; absent: all addresses.
    */
   readonly addresses?: readonly string[]
 }

@@ -1,6 +1,6 @@
 // Ends each hold of a service's connections after HOLD_MAX_MS by this node's own clock, because the leader or swarmd may be gone by then.
 
-import { type DataPlaneKey, HOLD_MAX_MS } from '../../api/data-plane.ts'
+import { type DataPlaneKey, HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { DesiredStore } from './desired-state.ts'
 

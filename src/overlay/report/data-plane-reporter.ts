@@ -1,7 +1,7 @@
 // Composes this node's report on its data plane from the host's routes and MTU, the encryption keys and all current problems. After each
 // change it posts the report to `board`, where swarmd reads it.
 
-import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
+import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/networks/data-plane.ts'
 import type { Command } from '../kernel/commands.ts'
 import type { Self } from '../records/desired-state.ts'
 import { hostIpv6, hostPrivateRanges, hostRoutes, mtuOfAddress } from './host-facts.ts'

@@ -2,7 +2,12 @@
 // and we must not change the administrator's tables. Probes between nodes miss this fault, since tunnels skip the forward hook.
 // Also finds links that do not forward, and chains that drop what comes out of WireGuard, which to a probe looks like a closed outer port.
 
-import { type DataPlaneProblem, FORWARD_DROPPED, FORWARDING_OFF, TUNNEL_DROPPED } from '../../api/data-plane.ts'
+import {
+  type DataPlaneProblem,
+  FORWARD_DROPPED,
+  FORWARDING_OFF,
+  TUNNEL_DROPPED,
+} from '../../api/networks/data-plane.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Command } from '../kernel/commands.ts'

@@ -1,7 +1,12 @@
 // Notices whether anybody comes through a published port or a route to a spare on this node: the successor of a task whose node is silent.
 // If that node returns, the leader may drop only a spare that has had no client (manager/orchestrator/was-cut-off.ts).
 
-import { type DataPlaneKey, MAX_REPORTED, type OverlayEndpoint, type SpareReport } from '../../api/data-plane.ts'
+import {
+  type DataPlaneKey,
+  MAX_REPORTED,
+  type OverlayEndpoint,
+  type SpareReport,
+} from '../../api/networks/data-plane.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DesiredState } from '../records/desired-state.ts'

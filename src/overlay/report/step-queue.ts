@@ -1,6 +1,6 @@
 // Runs one step at a time. All changes that arrive during a step are merged into the next step.
 
-import type { DataPlaneKey } from '../../api/data-plane.ts'
+import type { DataPlaneKey } from '../../api/networks/data-plane.ts'
 
 interface Waiter {
   readonly resolve: () => void

@@ -1,7 +1,7 @@
 // Decides whether a task sees the address of an outside client that lies in the subnet of an overlay. A member of that overlay would send
 // its replies there, so it gets the gateway's address instead. So does a container without an entry here, whose networks are not known.
 
-import type { OverlayNetwork } from '../../api/data-plane.ts'
+import type { OverlayNetwork } from '../../api/networks/data-plane.ts'
 import { MASQUERADE_CHAIN } from './data-plane-tables.ts'
 import { EMPTY_FRAGMENT, type Fragment, type SetElement } from './fragment.ts'
 

@@ -2,7 +2,7 @@
 // probes fail, because the task may return with its process and all its sessions. Those to a single replica end even if the probes return,
 // or its clients would be split between two copies with different data. Pure.
 
-import { leastSuspected, type OverlayEndpoint } from '../../api/data-plane.ts'
+import { leastSuspected, type OverlayEndpoint } from '../../api/networks/data-plane.ts'
 
 /**
  * Which connections to end; each level includes the previous ones. `balanced`: those through a virtual address, a published port or the

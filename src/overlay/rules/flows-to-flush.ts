@@ -1,7 +1,7 @@
 // Derives from a change of the rules or of an end point which connections must be deleted or ended. stale-flows.ts says why each kind must,
 // and finds these connections in conntrack.
 
-import { mayServe, type OverlayEndpoint } from '../../api/data-plane.ts'
+import { mayServe, type OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import type { DataPlaneConfig } from '../records/data-plane-config.ts'
 import type { DesiredState } from '../records/desired-state.ts'
 import { type Ending, endingOf, endsMore, isGone, isSilent } from './ending.ts'

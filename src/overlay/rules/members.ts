@@ -2,7 +2,7 @@
 // end point's address. All chains share 32 maps. With one map for each chain, changes would be slow, since nft lists all sets before each
 // change. With a single map, loading would be slow, since the kernel then checks all chains for each element.
 
-import type { PublishedPort } from '../../api/data-plane.ts'
+import type { PublishedPort } from '../../api/networks/data-plane.ts'
 import type { IpFamily } from '../../lib/ip/cidr.ts'
 import type { Members, NumberRange, SetElement } from './fragment.ts'
 

@@ -2,7 +2,7 @@
 // that have an address of a cluster network. The host masquerades those of the gateway network and of the overlays' bridges, and
 // client-rules.ts decides on the others.
 
-import type { OverlayNetwork } from '../../api/data-plane.ts'
+import type { OverlayNetwork } from '../../api/networks/data-plane.ts'
 import {
   addressCount,
   type Cidr,

@@ -1,8 +1,8 @@
 // Creates the nftables set elements that depend on the cluster's nodes: the addresses from which tunnel packets are accepted, the nodes
 // to which replies of published ports return, and the control ports that containers may not reach.
 
-import { encryptedPortOf, sendsEncrypted } from '../../api/cluster-encryption.ts'
-import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../api/data-plane.ts'
+import { encryptedPortOf, sendsEncrypted } from '../../api/networks/cluster-encryption.ts'
+import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../api/networks/data-plane.ts'
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import {
   type DataPlaneConfig,

@@ -1,7 +1,7 @@
 // Creates the nftables rules for one container's attachment to a network: the source addresses that the container may use, connections to
 // itself through a virtual address, and the MAC of its gateway.
 
-import type { OverlayNetwork } from '../../api/data-plane.ts'
+import type { OverlayNetwork } from '../../api/networks/data-plane.ts'
 import { formatAddress, type IpAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { attachmentMac, bridgeMac, bridgePort, gatewayIpv6, type WithPrefix } from '../records/data-plane-config.ts'
 import { EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'

@@ -1,7 +1,7 @@
 // Creates the nftables set elements that let this node's HTTP proxy, and no other container, connect to back ends.
 
-import { mayServe, type OverlayEndpoint } from '../../api/data-plane.ts'
-import { backendAddress } from '../../api/http/backend-address.ts'
+import { backendAddress } from '../../api/networks/backend-address.ts'
+import { mayServe, type OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import { EMPTY_FRAGMENT, elementFragment, type Fragment, type SetElement } from './fragment.ts'
 
 export function proxyFragment(

@@ -3,7 +3,7 @@
 // again.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/data-plane.ts'
+import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/networks/data-plane.ts'
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'

@@ -9,7 +9,7 @@ import {
   type OverlayNetwork,
   type OverlayService,
   type PublishedPort,
-} from '../../api/data-plane.ts'
+} from '../../api/networks/data-plane.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { IpFamily } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'

@@ -4,9 +4,9 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EncryptionStage } from '../../api/cluster-encryption.ts'
-import type { Peer } from '../../api/data-plane.ts'
-import { completeRanges, halvesOf, type NodeRanges } from '../../api/node-ranges.ts'
+import type { EncryptionStage } from '../../api/networks/cluster-encryption.ts'
+import type { Peer } from '../../api/networks/data-plane.ts'
+import { completeRanges, halvesOf, type NodeRanges } from '../../api/networks/node-ranges.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'

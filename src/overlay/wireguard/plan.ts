@@ -2,7 +2,7 @@
 // Also finds the changes that adapt an existing device to the plan.
 
 import { isIP } from 'node:net'
-import type { Peer } from '../../api/data-plane.ts'
+import type { Peer } from '../../api/networks/data-plane.ts'
 import { shortAddress } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import {

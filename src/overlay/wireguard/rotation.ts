@@ -1,7 +1,7 @@
 // Decides when a node creates and deletes WireGuard keys. One node starts a rotation by announcing a key of the next generation.
 // Every other node then creates a key of that generation as well. Each node deletes its old key when no peer needs it any more.
 
-import type { Peer } from '../../api/data-plane.ts'
+import type { Peer } from '../../api/networks/data-plane.ts'
 
 export interface RotationInput {
   /** Generations of this node's keys, newest first; at most two. */

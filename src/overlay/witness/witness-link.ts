@@ -5,10 +5,10 @@ import {
   type ManagerMessage,
   SESSION_CLOSE,
   type WorkerMessage,
-} from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+} from '../../api/messages/dispatcher.ts'
+import type { WitnessReport } from '../../api/messages/witness.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { TIMES, timesAt } from '../../api/times.ts'
-import type { WitnessReport } from '../../api/witness.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { decode, encode } from '../../lib/encoding/codec.ts'
 import { errorMessage } from '../../lib/errors.ts'

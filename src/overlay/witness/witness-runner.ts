@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { type ClientRequest, get } from 'node:http'
-import type { WatchedContainer } from '../../api/witness.ts'
+import type { WatchedContainer } from '../../api/messages/witness.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'

@@ -1,7 +1,7 @@
-// Watches this machine while swarmd is stopped (see api/witness.ts), and decides when its containers are lost.
+// Watches this machine while swarmd is stopped (see api/messages/witness.ts), and decides when its containers are lost.
 
+import { MAX_STOPPING_TASKS, type WitnessCommand, type WitnessReport } from '../../api/messages/witness.ts'
 import { TIMES, timesAt } from '../../api/times.ts'
-import { MAX_STOPPING_TASKS, type WitnessCommand, type WitnessReport } from '../../api/witness.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Dialer } from '../../lib/net/connection.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'

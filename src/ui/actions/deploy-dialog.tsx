@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { argumentsOf, PLAN_CHOICES, type PlanChoice, type PlanChoices } from '../../api/page/actions.ts'
-import { CHANGES_EXIT_CODE } from '../../api/stack-plan.ts'
+import { CHANGES_EXIT_CODE } from '../../api/stacks/stack-plan.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { Command } from '../parts/command.tsx'
 import { Dialog } from '../parts/dialog.tsx'

@@ -2,9 +2,9 @@
 
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ServiceJson } from '../../api/docker-json.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
-import { diffSpecs } from '../../api/spec-diff.ts'
+import type { ServiceJson } from '../../api/responses/docker-json.ts'
+import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'
 import { haveSpecsChanged, replacedReason, subjectOf } from '../model/action-subject.ts'

@@ -1,9 +1,9 @@
 // Finds an action's target object, and the reason why the action is blocked. A command refers to its object by name, and others may remove,
 // replace or change that object while a dialog is open.
 
-import type { ServiceJson } from '../../api/docker-json.ts'
 import type { PageAction } from '../../api/page/actions.ts'
-import { diffSpecs } from '../../api/spec-diff.ts'
+import type { ServiceJson } from '../../api/responses/docker-json.ts'
+import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { type Snapshot, serviceNamed, servicesOf } from './snapshot.ts'
 
 export interface Subject {

@@ -1,6 +1,6 @@
 // A service's tasks by their slots, and the steps of its update.
 
-import type { TaskJson } from '../../api/docker-json.ts'
+import type { TaskJson } from '../../api/responses/docker-json.ts'
 import type { UpdateStatus } from '../../api/spec.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { parseTime } from '../../lib/time/clock.ts'

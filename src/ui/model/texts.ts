@@ -1,6 +1,6 @@
 // Numbers, names, audit records and releases as the page writes them. Times are shown in the user's time zone, also inside the API's texts.
 
-import { type AuditRecord, isRollback, shortPath } from '../../api/audit.ts'
+import { type AuditRecord, isRollback, shortPath } from '../../api/cluster/audit.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import type { OverviewNode } from '../../api/observe/overview.ts'
 import type { DiskJson, MachineJson, UsageJson, UsageValues } from '../../api/observe/usage.ts'
-import type { WhyJson } from '../../api/why.ts'
+import type { WhyJson } from '../../api/observe/why.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'
 import { columnsOf } from '../model/board.ts'

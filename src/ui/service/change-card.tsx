@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { AuditLine } from '../../api/audit.ts'
+import type { AuditLine } from '../../api/cluster/audit.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { sleep } from '../../lib/time/clock.ts'

@@ -2,9 +2,9 @@
 
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import type { ServiceJson, TaskJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
-import type { WhyJson } from '../../api/why.ts'
+import type { WhyJson } from '../../api/observe/why.ts'
+import type { ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { ActionButton } from '../actions/action-button.tsx'
 import { useCluster, useMay } from '../client/use-cluster.ts'

@@ -4,7 +4,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { diffSpecs } from '../../api/spec-diff.ts'
+import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { fieldText } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 

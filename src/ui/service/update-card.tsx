@@ -2,10 +2,10 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ServiceJson } from '../../api/docker-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
+import type { ServiceJson } from '../../api/responses/docker-json.ts'
 import type { UpdateState } from '../../api/spec.ts'
-import { diffSpecs } from '../../api/spec-diff.ts'
+import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { clock } from '../client/clock.ts'
 import { useCluster } from '../client/use-cluster.ts'

@@ -1,7 +1,7 @@
 // The reasons for the state of a service or a node, as `swarmctl why` shows them.
 
 import type { VNode } from 'preact'
-import type { WhyJson, WhyPlacementJson } from '../../api/why.ts'
+import type { WhyJson, WhyPlacementJson } from '../../api/observe/why.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { clock } from '../client/clock.ts'

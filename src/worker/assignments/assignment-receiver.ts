@@ -1,9 +1,9 @@
 // Acts on the leader's assignments: stores them, hands tasks to the task manager and records to the data plane, and reports the statuses
 // that the leader lacks.
 
+import { type Holdings, statusDigest } from '../../api/messages/resumption.ts'
 import { ATTACHMENT_MESSAGES, isAttachment, isFenced } from '../../api/object-facts.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
-import { type Holdings, statusDigest } from '../../api/resumption.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import type { Log } from '../../lib/log.ts'
 import { parseTime } from '../../lib/time/clock.ts'

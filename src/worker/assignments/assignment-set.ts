@@ -1,12 +1,12 @@
 // The assignments of this node. The managers send a complete set first, then increments with consecutive numbers. Data plane records arrive
 // in the same messages and are passed on to DataPlaneLink.
 
-import type { DataPlaneKey, DataPlaneRecord } from '../../api/data-plane.ts'
-import type { Assigned, AssignedKey, ManagerMessage } from '../../api/dispatcher.ts'
 import { LIMITS } from '../../api/limits.ts'
+import type { Assigned, AssignedKey, ManagerMessage } from '../../api/messages/dispatcher.ts'
+import { type Digests, OBJECTS, type UpdateSummary } from '../../api/messages/resumption.ts'
+import type { DataPlaneKey, DataPlaneRecord } from '../../api/networks/data-plane.ts'
 import { isFenced } from '../../api/object-facts.ts'
 import type { Config, Network, Secret, Task } from '../../api/objects.ts'
-import { type Digests, OBJECTS, type UpdateSummary } from '../../api/resumption.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 import type { AssignedTask } from '../../api/worker-task.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -21,7 +21,7 @@ export interface AssignmentChange {
   /** If true, the objects in `set` replace all earlier assignments. */
   readonly complete: boolean
   /**
-   * The sections of the assignments (see api/resumption.ts) that a complete set replaces when a session is resumed. undefined: a complete
+   * The sections of the assignments (see api/messages/resumption.ts) that a complete set replaces when a session is resumed. undefined: a complete
    * set replaces all sections.
    */
   readonly outdated: ReadonlySet<string> | undefined
@@ -71,7 +71,7 @@ interface Parts {
 export class AssignmentSet {
   readonly #objects = new Map<string, AssignedObject>()
   /**
-   * The digest of each section of the assignments (see api/resumption.ts). Digests are not stored on disk: a restarted worker has lost the
+   * The digest of each section of the assignments (see api/messages/resumption.ts). Digests are not stored on disk: a restarted worker has lost the
    * payloads of secrets and the data plane records, so it needs every section again.
    */
   readonly #digests = new Map<string, number>()

@@ -1,7 +1,8 @@
 // The interface to restic on a node, and the code that executes the leader's commands with it. ResticBackups runs the real program; the
-// simulator has a model. api/backup-commands.ts says what each command does.
+// simulator has a model. api/messages/backup-commands.ts says what each command does.
 
 import type { Readable, Writable } from 'node:stream'
+import type { ListedSnapshot } from '../../api/backups/snapshot-tags.ts'
 import type {
   AnonymousVolume,
   BackupCommand,
@@ -10,9 +11,8 @@ import type {
   OpenedRepository,
   StoredSnapshot,
   StoredVolumes,
-} from '../../api/backup-commands.ts'
-import type { ListedSnapshot } from '../../api/backups/snapshot-tags.ts'
-import type { Tunnel } from '../../api/tunnel.ts'
+} from '../../api/messages/backup-commands.ts'
+import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 
 export interface NodeBackups {

@@ -5,16 +5,6 @@ import { lstat, mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import {
-  type AnonymousVolume,
-  type BackupCommandOf,
-  type Download,
-  IMAGE_FILE,
-  type StoredSnapshot,
-  type StoredVolumes,
-  VOLUME_FOLDER,
-  type VolumeToStore,
-} from '../../api/backup-commands.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import {
   DRAFT_TIME_MS,
@@ -24,6 +14,16 @@ import {
   tagsOf,
   type VolumeSubject,
 } from '../../api/backups/snapshot-tags.ts'
+import {
+  type AnonymousVolume,
+  type BackupCommandOf,
+  type Download,
+  IMAGE_FILE,
+  type StoredSnapshot,
+  type StoredVolumes,
+  VOLUME_FOLDER,
+  type VolumeToStore,
+} from '../../api/messages/backup-commands.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'

@@ -3,8 +3,8 @@
 
 import { lstat, realpath, rename, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { DAMAGED_SUFFIX } from '../../api/backup-commands.ts'
 import { RepositoryDamage, repositoryError } from '../../api/backups/repository-errors.ts'
+import { DAMAGED_SUFFIX } from '../../api/messages/backup-commands.ts'
 import { orIfAbsent } from '../volumes/directories.ts'
 import { IGNORED_FILE } from './restic-failure.ts'
 import { damageIn, type ResticCall, type ResticSession } from './restic-session.ts'

@@ -2,7 +2,7 @@
 // For a busy tree, the busy parts or all files are copied while its writers are paused. Files that are not copied must stay unchanged from
 // before that pause until they are read. If none of this works, the tree gets a marked snapshot.
 
-import type { FailedVolume, StoredSnapshot, StoredVolumes } from '../../api/backup-commands.ts'
+import type { FailedVolume, StoredSnapshot, StoredVolumes } from '../../api/messages/backup-commands.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type BusyParts, findBusyParts, isRestAsSeen, type PartsCopy } from '../volumes/busy-parts.ts'

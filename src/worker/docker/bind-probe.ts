@@ -2,7 +2,7 @@
 
 import { opendir, readFile, realpath, stat } from 'node:fs/promises'
 import type Docker from 'dockerode'
-import { storageOf } from '../../api/data-mounts.ts'
+import { storageOf } from '../../api/mounts/data-mounts.ts'
 import type { BindSourceState, BindSourceStates } from '../../api/spec.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'

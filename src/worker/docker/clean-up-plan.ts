@@ -1,7 +1,7 @@
 // Decides which images and containers a clean-up may remove. An image is in use while any container is based on it, running or not, or
 // while a task of this node, a service or a release names it. Stopped containers of tasks are never removed here.
 
-import type { CleanUpSettings } from '../../api/cluster-settings.ts'
+import type { CleanUpSettings } from '../../api/settings/cluster-settings.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
 export interface EngineImage {

@@ -1,7 +1,7 @@
 // Removes unused images and long-stopped containers, if the cluster's settings ask for it. Removals never use force, so the engine refuses
 // to remove an object that is in use again. Volumes are never removed.
 
-import type { CleanUpSettings } from '../../api/cluster-settings.ts'
+import type { CleanUpSettings } from '../../api/settings/cluster-settings.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'

@@ -1,11 +1,10 @@
 // Turns a task into the body of POST /containers/create, as Swarm does.
 
 import { commandHooks } from '../../api/hooks/task-hooks.ts'
+import { hasSocketRole, isSocketMount } from '../../api/mounts/socket-checks.ts'
+import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/networks/publish-addresses.ts'
 import { type Task, taskName } from '../../api/objects.ts'
-import { addressesHere, addressesOfPort, type NodeAddress, portName } from '../../api/publish-addresses.ts'
-import { SECRET_VARIABLES_LABEL } from '../../api/secret-variables.ts'
-import { firstStartMs, networkOwnerName } from '../../api/service-labels.ts'
-import { hasSocketRole, isSocketMount } from '../../api/socket-checks.ts'
+import { firstStartMs, networkOwnerName } from '../../api/services/service-labels.ts'
 import type {
   ContainerSpec,
   Driver,
@@ -16,6 +15,7 @@ import type {
   Privileges,
   TaskSpec,
 } from '../../api/spec.ts'
+import { SECRET_VARIABLES_LABEL } from '../../api/specs/secret-variables.ts'
 import type { HostModePort } from '../../overlay/records/desired-state.ts'
 import { ENDPOINT_PORTS_KEY, portsOption } from '../../overlay/records/driver-options.ts'
 import { type ResolvedTask, taskFailed } from '../executor.ts'

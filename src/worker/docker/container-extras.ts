@@ -1,7 +1,7 @@
 // Adds container options that Swarm's specs lack to the body of POST /containers/create. Users set these options
-// through labels of the service (see api/container-labels.ts).
+// through labels of the service (see api/services/container-labels.ts).
 
-import { engineFields } from '../../api/container-labels.ts'
+import { engineFields } from '../../api/services/container-labels.ts'
 import type { Labels } from '../../api/spec.ts'
 
 type Body = Readonly<Record<string, unknown>>

@@ -1,9 +1,9 @@
 // Reads the logs of a task's container as log frames (see log-frames.ts). Each frame holds one message with its timestamp.
 
 import { crc32 } from 'node:zlib'
-import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { encodeFrame, type Frame, framesOf, isLine, joinFrames, STREAM } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
+import { DETAILS_FRAME } from '../../api/messages/dispatcher.ts'
 import { untilAborted } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError } from '../../lib/errors.ts'

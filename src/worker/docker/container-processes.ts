@@ -3,7 +3,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { open, readdir, readFile, readlink } from 'node:fs/promises'
-import { mayBeRandom } from '../../api/listening.ts'
+import { mayBeRandom } from '../../api/tasks/listening.ts'
 import type { Listeners, ObservedContainer } from '../executor.ts'
 import { lines } from './engine-client.ts'
 

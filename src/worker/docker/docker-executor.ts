@@ -5,8 +5,8 @@
 import type { HookPhase } from '../../api/hooks/task-hooks.ts'
 import type { NextImage } from '../../api/images/next-image.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
+import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Task } from '../../api/objects.ts'
-import { hasSocketRole } from '../../api/socket-checks.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import {

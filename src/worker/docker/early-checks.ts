@@ -3,9 +3,9 @@
 // A pass makes the container healthy only after the first minute, and only if the engine's interval is longer than that.
 
 import type { Readable } from 'node:stream'
-import { CHECK_WAIT_MAX_MS, checkIntervalMs } from '../../api/early-health.ts'
 import { framesOf } from '../../api/logs/log-frames.ts'
 import type { FailedCheck } from '../../api/observe/task-cause.ts'
+import { CHECK_WAIT_MAX_MS, checkIntervalMs } from '../../api/tasks/early-health.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { type Clock, parseTime, sleep } from '../../lib/time/clock.ts'

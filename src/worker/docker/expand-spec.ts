@@ -1,8 +1,8 @@
 // Expands the templates in a service's spec for one container. Also provides the functions that only templates in secrets and configs can
 // use.
 
+import { expandContainerSpec as expandTemplates, templateContext } from '../../api/services/task-template.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
-import { expandContainerSpec as expandTemplates, templateContext } from '../../api/task-template.ts'
 import { hostnameProblem } from '../../api/validation/names.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { FunctionError, type FunctionTable, takes, textOf } from '../../lib/go-text/template/functions.ts'

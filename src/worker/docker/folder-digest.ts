@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import type { BigIntStats } from 'node:fs'
 import { lstat, opendir, readlink } from 'node:fs/promises'
-import { MAX_DIGESTED_ENTRIES } from '../../api/bind-sources.ts'
+import { MAX_DIGESTED_ENTRIES } from '../../api/mounts/bind-sources.ts'
 import { fewAtOnce } from '../../lib/async/few-at-once.ts'
 import { errorCode } from '../../lib/errors.ts'
 

@@ -3,7 +3,7 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { addressesOfPort } from '../../api/publish-addresses.ts'
+import { addressesOfPort } from '../../api/networks/publish-addresses.ts'
 import type { Labels, PortConfig } from '../../api/spec.ts'
 import type { HostModePort } from '../../overlay/records/desired-state.ts'
 

@@ -4,7 +4,7 @@
 import { stepContainer } from '../../api/hooks/step-container.ts'
 import { type CommandHook, commandHooks, replicaSteps } from '../../api/hooks/task-hooks.ts'
 import { taskName } from '../../api/objects.ts'
-import { maskedSecretIds } from '../../api/project-files.ts'
+import { maskedSecretIds } from '../../api/stacks/project-files.ts'
 import { ENDPOINT_PORTS_KEY } from '../../overlay/records/driver-options.ts'
 import type { ResolvedTask } from '../executor.ts'
 import { type ContainerBody, type ContainerBodyOptions, containerBody, NODE_ID_LABEL } from './container-body.ts'

@@ -1,11 +1,11 @@
 // Gets a service's image into the engine: from its registry, or from another node. A failed pull is not fatal, because the engine may
 // already have the image.
 
-import type { ImageRequest } from '../../api/dispatcher.ts'
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
 import { copyName } from '../../api/images/copy-name.ts'
 import type { WantedImage } from '../../api/images/next-image.ts'
-import { hasCredentials } from '../../api/registry-login.ts'
+import { hasCredentials } from '../../api/images/registry-login.ts'
+import type { ImageRequest } from '../../api/messages/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { MissingImage, ResolvedTask } from '../executor.ts'

@@ -1,15 +1,15 @@
-// Mounts named volumes at the `VOLUME`s of a task's image (api/image-volumes.ts).
+// Mounts named volumes at the `VOLUME`s of a task's image (api/mounts/image-volumes.ts).
 
 import { mkdir, readdir, rename } from 'node:fs/promises'
 import type Docker from 'dockerode'
-import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/image-volumes.ts'
-import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../api/moved-image-volumes.ts'
+import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/mounts/image-volumes.ts'
+import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../api/mounts/moved-image-volumes.ts'
 import type { Task } from '../../api/objects.ts'
-import { IMAGE_VOLUME_LABEL } from '../../api/project-files.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
+import { IMAGE_VOLUME_LABEL } from '../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { isAnonymousName, slotVolumeName } from '../../api/volumes/project-names.ts'
 import { taskFailed } from '../executor.ts'
 import { declaredVolumes } from './declared-volumes.ts'

@@ -5,7 +5,7 @@
 // container could not start. A lease has no time limit: it ends with `release`, or with this process.
 
 import type { Network, Task } from '../../api/objects.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'

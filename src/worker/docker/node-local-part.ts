@@ -1,7 +1,7 @@
-// Settings of the engine network that a node creates for a node-local network (api/node-local-network.ts).
+// Settings of the engine network that a node creates for a node-local network (api/networks/node-local-network.ts).
 
 import type Docker from 'dockerode'
-import { isNodeLocal } from '../../api/node-local-network.ts'
+import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import type { Network } from '../../api/objects.ts'
 import { taskFailed } from '../executor.ts'
 import { unlessGone } from './docker-over.ts'

@@ -1,8 +1,8 @@
 // Turns the engine's JSON of a container into an ObservedContainer.
 
-import { checkIntervalMs } from '../../api/early-health.ts'
 import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import type { PortConfig } from '../../api/spec.ts'
+import { checkIntervalMs } from '../../api/tasks/early-health.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
 import type { ObservedContainer } from '../executor.ts'

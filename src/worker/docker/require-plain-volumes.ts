@@ -1,7 +1,7 @@
 // Refuses a task that would mount an existing volume with a driver or options that its user may not use. Checking the spec is not enough:
 // the engine mounts a volume with the options that it was created with, whatever the mount says.
 
-import { storageOf } from '../../api/data-mounts.ts'
+import { storageOf } from '../../api/mounts/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { taskFailed } from '../executor.ts'

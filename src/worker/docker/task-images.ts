@@ -1,11 +1,11 @@
 // Gets every image that a task needs: its own, those of its `pre_start` steps, and the one of its service's next update. ImageFetcher gets
 // a single image; this file decides what a missing one means for the task.
 
-import type { ImageRequest } from '../../api/dispatcher.ts'
 import { stepLogin } from '../../api/hooks/step-login.ts'
 import { replicaSteps } from '../../api/hooks/task-hooks.ts'
 import type { NextImage, WantedImage } from '../../api/images/next-image.ts'
-import { pullPolicy } from '../../api/service-labels.ts'
+import type { ImageRequest } from '../../api/messages/dispatcher.ts'
+import { pullPolicy } from '../../api/services/service-labels.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type MissingImage, type ResolvedTask, taskFailed } from '../executor.ts'

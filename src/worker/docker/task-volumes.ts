@@ -1,7 +1,7 @@
 // Asks the engine which kinds of volumes a task's container gets. The spec alone does not show that.
 
 import { posix } from 'node:path'
-import { mayBeShared } from '../../api/data-mounts.ts'
+import { mayBeShared } from '../../api/mounts/data-mounts.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
 import { usesVolumePlugin } from './container-body.ts'
 import { declaredVolumes } from './declared-volumes.ts'

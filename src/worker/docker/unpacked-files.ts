@@ -1,12 +1,12 @@
-// Unpacks a task's project files (api/project-files.ts) into a tmpfs of their own. The folder of the other secrets would not do: /run is
+// Unpacks a task's project files (api/stacks/project-files.ts) into a tmpfs of their own. The folder of the other secrets would not do: /run is
 // usually mounted `noexec`, and a container that writes to its files could fill it.
 
 import { execFile } from 'node:child_process'
 import { chmod, lchown, mkdir, stat, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import type { PackEntry } from '../../api/file-pack.ts'
 import { LIMITS } from '../../api/limits.ts'
+import type { PackEntry } from '../../api/stacks/file-pack.ts'
 import { unlessMissing } from '../../lib/errors.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 

@@ -1,7 +1,7 @@
 // Prefetches the images that the leader has named for running updates, a few at a time, and reports the results if asked to.
 
-import { imageVolumePaths } from '../../api/image-volumes.ts'
 import type { NextImage } from '../../api/images/next-image.ts'
+import { imageVolumePaths } from '../../api/mounts/image-volumes.ts'
 import type { NextImageReport } from '../../api/objects.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { Limiter } from '../../lib/async/limiter.ts'

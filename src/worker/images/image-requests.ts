@@ -1,7 +1,7 @@
 // Asks the leader to get a task's image from another node. Open requests are sent again in each new session.
 
-import type { ImageRequest, WorkerMessage } from '../../api/dispatcher.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
+import type { ImageRequest, WorkerMessage } from '../../api/messages/dispatcher.ts'
 import { stepAborted } from '../executor.ts'
 
 type Send = (message: WorkerMessage) => void

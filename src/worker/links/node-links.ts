@@ -3,7 +3,7 @@
 import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
 import { FLOW_EVERY_MS, LINK_BROKEN, LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
-import type { Tunnel } from '../../api/tunnel.ts'
+import type { Tunnel } from '../../api/messages/tunnel.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'

@@ -1,8 +1,8 @@
 // Decides how much disk space the kept logs of ended tasks may use on a node, and which logs to evict when it runs out.
 
-import type { KeptLogSettings } from '../../api/cluster-settings.ts'
-import type { DiskPressure } from '../../api/disk-pressure.ts'
 import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
+import type { DiskPressure } from '../../api/nodes/disk-pressure.ts'
+import type { KeptLogSettings } from '../../api/settings/cluster-settings.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 

@@ -2,12 +2,12 @@
 // every log driver that `docker logs` works with, and costs nothing while tasks run.
 
 import { setMaxListeners } from 'node:events'
-import type { KeptLogSettings } from '../../api/cluster-settings.ts'
-import type { DiskPressure } from '../../api/disk-pressure.ts'
 import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
 import { framesOf, isLine, timeOfLine } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
+import type { DiskPressure } from '../../api/nodes/disk-pressure.ts'
 import type { Task } from '../../api/objects.ts'
+import type { KeptLogSettings } from '../../api/settings/cluster-settings.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'

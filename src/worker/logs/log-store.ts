@@ -1,8 +1,8 @@
 // A node's kept logs: their files, and an index in memory. Changes run one at a time, so the index always matches the folder.
 
-import type { KeptLogSettings } from '../../api/cluster-settings.ts'
 import { KEPT_LIMITS, type LogOrigin } from '../../api/logs/kept-logs.ts'
 import type { Frame } from '../../api/logs/log-frames.ts'
+import type { KeptLogSettings } from '../../api/settings/cluster-settings.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { parseChecked, withChecksum } from '../../lib/encoding/checksum.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'

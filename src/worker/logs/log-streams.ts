@@ -1,10 +1,10 @@
 // The log streams that a node sends to the leader: one task's log (from its container or the store), or a query's kept logs.
 
-import { DETAILS_FRAME } from '../../api/dispatcher.ts'
 import { KEPT_LIMITS, KEPT_STREAM, type KeptQuery, selectLogs } from '../../api/logs/kept-logs.ts'
 import { type Frame, joinFrames, withoutDetails } from '../../api/logs/log-frames.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { LogSearch } from '../../api/logs/log-search.ts'
+import { DETAILS_FRAME } from '../../api/messages/dispatcher.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { isEngineError } from '../docker/docker-over.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'

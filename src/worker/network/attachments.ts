@@ -1,7 +1,7 @@
 // Attaches plain containers (`docker run --network`) to attachable networks. The worker requests an attachment from the managers over the
 // session, and releases it when the container is gone. Managers store each attachment as a task without a service.
 
-import type { AttachmentAnswer, AttachmentRequest, WorkerMessage } from '../../api/dispatcher.ts'
+import type { AttachmentAnswer, AttachmentRequest, WorkerMessage } from '../../api/messages/dispatcher.ts'
 import type { Task } from '../../api/objects.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

@@ -3,18 +3,18 @@
 // while no manager can be reached. A node that resumes its tasks reads that copy back, to tell the data plane which of them serve.
 
 import { isDeepStrictEqual } from 'node:util'
+import { sectionOf } from '../../api/messages/resumption.ts'
 import {
   type DataPlaneKey,
   type DataPlaneRecord,
   dataPlaneKey,
   hasServed,
   type OverlayEndpoint,
-} from '../../api/data-plane.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../../api/defaults.ts'
-import { completeRanges, DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/node-ranges.ts'
+} from '../../api/networks/data-plane.ts'
+import { completeRanges, DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/networks/node-ranges.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
-import { sectionOf } from '../../api/resumption.ts'
 import { isTerminal } from '../../api/spec.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -25,7 +25,7 @@ import { type DesiredChange, type DesiredState, DesiredStore, type Self } from '
 export interface RecordChange {
   /** If true, the records in `set` replace all earlier records. */
   readonly complete: boolean
-  /** if given, a complete set replaces only the records in these sections of the assignments (see api/resumption.ts) */
+  /** if given, a complete set replaces only the records in these sections of the assignments (see api/messages/resumption.ts) */
   readonly outdated?: ReadonlySet<string> | undefined
   readonly set: readonly DataPlaneRecord[]
   readonly removed: readonly DataPlaneKey[]

@@ -1,6 +1,6 @@
 // Sends the leader this node's network status: the data plane's last report, plus the problems that only swarmd knows.
 
-import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/data-plane.ts'
+import { type DataPlaneProblem, type DataPlaneReport, MAX_REPORTED } from '../../api/networks/data-plane.ts'
 
 export class DataPlaneReporter {
   readonly #send: (report: DataPlaneReport) => boolean

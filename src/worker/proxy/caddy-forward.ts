@@ -1,10 +1,10 @@
 // How Caddy passes a request to a task: which task it chooses, when it tries another one, and which responses it compresses.
 
-import { HOLD_MAX_MS } from '../../api/data-plane.ts'
-import { BACKEND_SUFFIX, externalBackend, HELD_PREFIX } from '../../api/http/backend-address.ts'
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend } from '../../api/http/site.ts'
 import { urlHost } from '../../api/http/url-host.ts'
+import { BACKEND_SUFFIX, externalBackend, HELD_PREFIX } from '../../api/networks/backend-address.ts'
+import { HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
 import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
 import { ONLY_CLIENT } from './caddy-front.ts'

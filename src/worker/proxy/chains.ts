@@ -3,7 +3,7 @@
 // without a reload of Caddy.
 
 import { createHash } from 'node:crypto'
-import { BACKEND_SUFFIX, HELD_PREFIX } from '../../api/http/backend-address.ts'
+import { BACKEND_SUFFIX, HELD_PREFIX } from '../../api/networks/backend-address.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 

@@ -3,7 +3,7 @@
 
 import { CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { LIMITS } from '../../api/limits.ts'
-import type { FailingRoute } from '../../api/node-troubles.ts'
+import type { FailingRoute } from '../../api/nodes/node-troubles.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 
 /** The total request counts of one route. */

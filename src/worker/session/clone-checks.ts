@@ -1,8 +1,8 @@
-// Detects that this machine is a clone of another node (api/clones.ts), and reports that to the managers.
+// Detects that this machine is a clone of another node (api/nodes/clones.ts), and reports that to the managers.
 
-import { CLONE_REPORT_MS } from '../../api/clones.ts'
-import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, type WorkerMessage } from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import { DISPATCHER_PROTOCOL_VERSION, type ManagerMessage, type WorkerMessage } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
+import { CLONE_REPORT_MS } from '../../api/nodes/clones.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { encode } from '../../lib/encoding/codec.ts'

@@ -1,6 +1,6 @@
 // Opens a connection from a worker to a manager, for a session, as a standby, or for a node stream.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { TIMES } from '../../api/times.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Connection, Dialer, LeaderOnly } from '../../lib/net/connection.ts'

@@ -2,7 +2,7 @@
 // try them in turn. So it dials the leader directly and through every other manager at once.
 
 import { setMaxListeners } from 'node:events'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Dialer } from '../../lib/net/connection.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'

@@ -6,7 +6,7 @@
 // yet. The first rounds skip managers that would announce their election on a standby connection (standby-keeper.ts). If the worker cannot
 // reach the leader that a follower has named, that follower relays the connection.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { TIMES, timesAt } from '../../api/times.ts'
 import { backoffMs, jitteredMs } from '../../lib/async/backoff.ts'
 import type { LeaderOnly } from '../../lib/net/connection.ts'

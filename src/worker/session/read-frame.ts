@@ -1,6 +1,6 @@
 // Decodes the envelope of a message from a manager, in a session or on a standby connection.
 
-import { DISPATCHER_PROTOCOL_VERSION } from '../../api/dispatcher.ts'
+import { DISPATCHER_PROTOCOL_VERSION } from '../../api/messages/dispatcher.ts'
 import { decode } from '../../lib/encoding/codec.ts'
 
 /**

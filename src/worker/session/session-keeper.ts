@@ -2,7 +2,7 @@
 // manager after another and follows redirects. Starts again when a session ends. While a heartbeat is overdue, it keeps the session and
 // looks for another way to the leader (find-way.ts); whichever answers first is used.
 
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { TIMES } from '../../api/times.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

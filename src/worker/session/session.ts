@@ -7,9 +7,9 @@ import {
   type ManagerMessage,
   SESSION_CLOSE,
   type WorkerMessage,
-} from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
-import { expanded } from '../../api/record-rows.ts'
+} from '../../api/messages/dispatcher.ts'
+import { expanded } from '../../api/messages/record-rows.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { type PeriodTimes, restMs, TIMES, timesAt } from '../../api/times.ts'
 import { encode } from '../../lib/encoding/codec.ts'
 import { errorMessage } from '../../lib/errors.ts'

@@ -2,8 +2,8 @@
 // named "call" (manager/standbys.ts).
 
 import { isDeepStrictEqual } from 'node:util'
-import { SESSION_CLOSE, STANDBY_CALL } from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import { SESSION_CLOSE, STANDBY_CALL } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { TIMES } from '../../api/times.ts'
 import { backoffMs } from '../../lib/async/backoff.ts'
 import { CodedError } from '../../lib/errors.ts'

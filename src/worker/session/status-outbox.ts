@@ -2,7 +2,7 @@
 // unacknowledged, new statuses wait for the next batch. So batches grow under load, and an idle worker sends at once. A transitional state
 // is sent only if it lasts, because every reported status costs an entry in each manager's Raft log.
 
-import type { WorkerMessage } from '../../api/dispatcher.ts'
+import type { WorkerMessage } from '../../api/messages/dispatcher.ts'
 import type { TaskStatus } from '../../api/objects.ts'
 import type { TaskState } from '../../api/spec.ts'
 

@@ -2,13 +2,13 @@
 // The machine may be about to shut down, so traffic is moved to tasks on other nodes. No container is touched.
 
 import { setMaxListeners } from 'node:events'
-import type { WorkerMessage } from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { WorkerMessage } from '../../api/messages/dispatcher.ts'
+import type { WatchedContainer, WitnessCommand } from '../../api/messages/witness.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
-import { drainTimeMs } from '../../api/service-labels.ts'
+import { drainTimeMs } from '../../api/services/service-labels.ts'
 import { TIMES } from '../../api/times.ts'
-import type { WatchedContainer, WitnessCommand } from '../../api/witness.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
@@ -54,7 +54,7 @@ export class PlannedStop {
     this.#isForGood = true
   }
 
-  /** Moves traffic away from this node's tasks, and starts the witness (api/witness.ts). Does nothing if the worker never had a session. */
+  /** Moves traffic away from this node's tasks, and starts the witness (api/messages/witness.ts). Does nothing if the worker never had a session. */
   async depart({ taskManager, tasks, managers, current }: DepartingWorker): Promise<void> {
     const { nodeId, witness, dataPlane, clock } = this.#options
     const welcome = this.#welcome

@@ -2,7 +2,7 @@
 // with its bind sources, so the leader never sees a missing folder beside a record that was erased before.
 
 import { isDeepStrictEqual } from 'node:util'
-import { MAX_COMPARED_SOURCES } from '../../api/bind-sources.ts'
+import { MAX_COMPARED_SOURCES } from '../../api/mounts/bind-sources.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 import type { StorageWriter } from './storage-writer.ts'
 import type { FolderRecord, WorkerState } from './worker-storage.ts'

@@ -2,11 +2,11 @@
 // a task out.
 
 import { isDeepStrictEqual } from 'node:util'
-import { mayBeRemote } from '../../api/bind-sources.ts'
-import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
+import type { Assigned, AssignedKey } from '../../api/messages/dispatcher.ts'
+import { mayBeRemote } from '../../api/mounts/bind-sources.ts'
 import type { Secret, Task } from '../../api/objects.ts'
-import type { ResumeFacts } from '../../api/restart-exclusions.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
+import type { ResumeFacts } from '../../api/tasks/restart-exclusions.ts'
 import type { SealedStore } from './sealed-store.ts'
 
 interface Assignments {

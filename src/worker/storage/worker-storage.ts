@@ -1,8 +1,8 @@
 // The state that the worker keeps across restarts: its assignments, the last reported statuses and the known managers. Secret payloads and
 // registry credentials are never written to it: `durable` removes them.
 
-import type { Assigned, AssignedKey } from '../../api/dispatcher.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { Assigned, AssignedKey } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 import type { WorkerStatus } from '../../api/worker-task.ts'
 import { decode, encode } from '../../lib/encoding/codec.ts'

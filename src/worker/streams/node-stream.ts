@@ -3,9 +3,9 @@
 
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import type { StreamFrame } from '../../api/dispatcher.ts'
-import { decodeFrame, encodeFrame } from '../../api/stream-frame.ts'
-import { Tunnel } from '../../api/tunnel.ts'
+import type { StreamFrame } from '../../api/messages/dispatcher.ts'
+import { decodeFrame, encodeFrame } from '../../api/messages/stream-frame.ts'
+import { Tunnel } from '../../api/messages/tunnel.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Connection } from '../../lib/net/connection.ts'
 

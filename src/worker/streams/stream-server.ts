@@ -1,10 +1,10 @@
 // Serves the node streams that managers request: logs of tasks and of proxies, usage, probes, tunnels to this node's API, and commands.
 
 import type { Duplex } from 'node:stream'
-import type { ManagerMessage, StreamRequest } from '../../api/dispatcher.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import { LogSearch } from '../../api/logs/log-search.ts'
-import type { ManagerAddress } from '../../api/manager-address.ts'
+import type { ManagerMessage, StreamRequest } from '../../api/messages/dispatcher.ts'
+import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { encode } from '../../lib/encoding/codec.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'

@@ -1,8 +1,8 @@
 // Keeps the order of `depends_on` among the tasks that a node resumes. A task waits only for what this node is about to bring up: it cannot
 // see other nodes, and a task that stays down would hold it back for good. Pure.
 
-import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Task } from '../../api/objects.ts'
+import { dependenciesOf } from '../../api/stacks/depends-on.ts'
 
 /** A task of this node that runs, or is going to. */
 export interface Neighbour {

@@ -2,7 +2,7 @@
 // each description of the node begins another look.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DigestFolder } from '../../api/bind-sources.ts'
+import type { DigestFolder } from '../../api/mounts/bind-sources.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 
 export class CopyDigests {

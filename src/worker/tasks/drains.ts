@@ -1,6 +1,6 @@
 // Drains a task before its stop, so that its clients can finish.
 
-import { drainTimeMs } from '../../api/service-labels.ts'
+import { drainTimeMs } from '../../api/services/service-labels.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
 import type { TaskEntry } from './task-entry.ts'

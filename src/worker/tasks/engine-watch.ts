@@ -7,7 +7,7 @@
 // - A worker that starts during the outage uses the stored node description, if it finds a container that still runs.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { EngineOutage } from '../../api/engine-outage.ts'
+import type { EngineOutage } from '../../api/observe/engine-outage.ts'
 import { isToRun, type NodeDescription } from '../../api/spec.ts'
 import { TIMES } from '../../api/times.ts'
 import { unlessAborted, untilAborted } from '../../lib/async/scope.ts'

@@ -1,8 +1,14 @@
 // Records a digest of a database server's folder before the node reports that the server has stopped, and erases it before any task that
 // can write there starts. So a copy with that digest has all of the server's data.
 
-import { bindSources, DIGEST_WITHIN_MS, type DigestFolder, mayBeRemote, overlaps } from '../../api/bind-sources.ts'
 import { databaseSource, reportedSource } from '../../api/database/source.ts'
+import {
+  bindSources,
+  DIGEST_WITHIN_MS,
+  type DigestFolder,
+  mayBeRemote,
+  overlaps,
+} from '../../api/mounts/bind-sources.ts'
 import { isOneShotAssignment } from '../../api/object-facts.ts'
 import { type BindSourceStates, compareTaskStates, isTerminal } from '../../api/spec.ts'
 import { type Scope, unlessAborted } from '../../lib/async/scope.ts'

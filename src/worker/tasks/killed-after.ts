@@ -1,8 +1,8 @@
 // Tells the engine's kill at the end of the grace period from other ends. The engine records no reason, and `docker kill` or a lack of
 // memory give the same exit code, but they end a stop early.
 
-import { DEFAULT_STOP_GRACE_NS } from '../../api/defaults.ts'
 import type { Task } from '../../api/objects.ts'
+import { DEFAULT_STOP_GRACE_NS } from '../../api/validation/defaults.ts'
 import type { ObservedContainer } from '../executor.ts'
 
 const KILLED = 137

@@ -1,11 +1,11 @@
 // Starts a task's container again while the worker has no leader. restart-step.ts decides the steps; this remembers what they depend on:
 // since when the worker is alone, and the outage of each container that has ended.
 
-import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
-import { type Exclusion, exclusionOf, resumeExclusionOf } from '../../api/restart-exclusions.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
+import { dependenciesOf } from '../../api/stacks/depends-on.ts'
+import { type Exclusion, exclusionOf, resumeExclusionOf } from '../../api/tasks/restart-exclusions.ts'
 import { TIMES } from '../../api/times.ts'
 import { AssertionError, assert, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'

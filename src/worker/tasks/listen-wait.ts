@@ -1,9 +1,9 @@
 // Decides whether a started task still waits for its program to listen. Until then the task is `starting`: it gets no traffic, and an
 // update does not go on. The leader ends the wait when no other replica serves, by emptying `awaitedPorts`.
 
-import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
 import type { Task } from '../../api/objects.ts'
-import { progressDeadlineMs } from '../../api/service-labels.ts'
+import { progressDeadlineMs } from '../../api/services/service-labels.ts'
+import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/tasks/listening.ts'
 import type { Listeners, ObservedContainer } from '../executor.ts'
 
 export type ListenWait =

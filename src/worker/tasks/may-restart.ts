@@ -1,7 +1,7 @@
-// Decides whether a worker without a leader restarts a task that api/restart-exclusions.ts does not leave out.
+// Decides whether a worker without a leader restarts a task that api/tasks/restart-exclusions.ts does not leave out.
 
 import type { Task, TaskStatus } from '../../api/objects.ts'
-import { RECOVERED_AFTER_MS, restartSettings } from '../../api/restart-settings.ts'
+import { RECOVERED_AFTER_MS, restartSettings } from '../../api/services/restart-settings.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 
 /** These keep a container down without ending its task, so that the user can still start it. */

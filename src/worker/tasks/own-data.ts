@@ -1,10 +1,10 @@
 // Finds the volumes and bind mounts that tie slots to this node, from the mounts of its tasks. The worker knows neither the cluster's
 // labels nor services without a task here, so this is only a fallback for when no manager can be asked. Pure.
 
-import { dataMounts } from '../../api/data-mounts.ts'
 import { databaseRole } from '../../api/database/role.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import { isOneShotAssignment } from '../../api/object-facts.ts'
-import { isFolder } from '../../api/stored-folders.ts'
 import type { FoundVolume } from '../../api/volumes/commands.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { AssignedTask } from '../../api/worker-task.ts'

@@ -1,9 +1,9 @@
 // The state of the task whose network namespace another task has joined, as far as it decides the joiner's next step.
 
-import { dependenciesOf } from '../../api/depends-on.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
-import { networkOwnerName } from '../../api/service-labels.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { isTerminal } from '../../api/spec.ts'
+import { dependenciesOf } from '../../api/stacks/depends-on.ts'
 import type { ObservedContainer } from '../executor.ts'
 
 /** A joiner starts only while its owner is `ready`, stops when it is `stopping` or `restarting`, and never starts once it has `ended`. */

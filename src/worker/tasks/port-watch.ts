@@ -1,10 +1,10 @@
 // Tracks the TCP ports on which one running container listens. No event reports a new listener, so it polls: often while the task waits for
 // its ports, then less often as the task ages. Reading the ports is costly, so it is skipped if nothing seems changed.
 
-import { HOLD_MAX_MS } from '../../api/data-plane.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/listening.ts'
+import { HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
+import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/tasks/listening.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
 import { type ListenWait, listenWait, passesCheck } from './listen-wait.ts'

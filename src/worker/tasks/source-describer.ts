@@ -1,8 +1,8 @@
 // Describes what this node has at the paths that services bind. The leader needs that to place a task where its files are.
 
 import { isDeepStrictEqual } from 'node:util'
-import { bindSources, type DigestFolder, isSystemPath, MAX_BIND_SOURCES } from '../../api/bind-sources.ts'
-import type { ManagerMessage } from '../../api/dispatcher.ts'
+import type { ManagerMessage } from '../../api/messages/dispatcher.ts'
+import { bindSources, type DigestFolder, isSystemPath, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
 import type { Task } from '../../api/objects.ts'
 import type { BindSourceStates, NodeDescription } from '../../api/spec.ts'
 import { CopyDigests } from './copy-digests.ts'

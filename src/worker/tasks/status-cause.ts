@@ -4,8 +4,8 @@
 import { LIMITS } from '../../api/limits.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../../api/observe/task-cause.ts'
-import { maskedSecretIds } from '../../api/project-files.ts'
 import { isTerminal, type TaskState } from '../../api/spec.ts'
+import { maskedSecretIds } from '../../api/stacks/project-files.ts'
 import { SecretMask } from '../../lib/text/secret-mask.ts'
 import type { ObservedContainer, ResolvedTask } from '../executor.ts'
 

@@ -2,13 +2,13 @@
 // repeats this whenever the assignment or the container changes. Each task has one step at a time.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { OverlayEndpoint } from '../../api/data-plane.ts'
 import { LEVELS } from '../../api/feature-levels.ts'
 import { type HookPhase, taskHooks } from '../../api/hooks/task-hooks.ts'
+import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import type { NextImageReport, Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
-import { checksReadiness, firstStartMs } from '../../api/service-labels.ts'
+import { checksReadiness, firstStartMs } from '../../api/services/service-labels.ts'
 import { type BindSourceStates, compareTaskStates, isTerminal } from '../../api/spec.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import type { Log } from '../../lib/log.ts'

@@ -2,8 +2,8 @@
 // lasts, and if the task's status does not imply it.
 
 import { isDeepStrictEqual } from 'node:util'
-import { impliedWait } from '../../api/implied-wait.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
+import { impliedWait } from '../../api/tasks/implied-wait.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { StatusReporter } from './status-reporter.ts'
 import type { TaskEntry } from './task-entry.ts'

@@ -1,10 +1,10 @@
 // Keeps two containers from writing to the same data: a task waits for the writer before it, and the container of an ended task gives way
 // if somebody has started it again.
 
-import { overlaps } from '../../api/bind-sources.ts'
+import { overlaps } from '../../api/mounts/bind-sources.ts'
+import { writtenData } from '../../api/mounts/written-places.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { compareTaskStates, isTerminal } from '../../api/spec.ts'
-import { writtenData } from '../../api/written-places.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'

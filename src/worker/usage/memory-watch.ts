@@ -4,7 +4,7 @@
 import { closeSync, constants, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
-import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/node-troubles.ts'
+import { MEMORY_KILL_NOTICE_MS, type MemoryShortage } from '../../api/nodes/node-troubles.ts'
 import type { TaskCause } from '../../api/observe/task-cause.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 import { untilAborted } from '../../lib/async/scope.ts'

@@ -1,16 +1,16 @@
 // Finds the containers that Docker Compose runs again for a service that has moved to the cluster, on the data of that service's task.
 // Other containers may share the data on purpose, as a backup does.
 
-import { overlaps } from '../../api/bind-sources.ts'
-import { validKey } from '../../api/compose-key.ts'
-import { dataMounts } from '../../api/data-mounts.ts'
 import { LIMITS } from '../../api/limits.ts'
-import type { ComposeWriter } from '../../api/node-troubles.ts'
+import { overlaps } from '../../api/mounts/bind-sources.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
+import { writtenPlaces } from '../../api/mounts/written-places.ts'
+import type { ComposeWriter } from '../../api/nodes/node-troubles.ts'
 import type { Task } from '../../api/objects.ts'
+import { validKey } from '../../api/projects/compose-key.ts'
 import { compareTaskStates, isTerminal, type NodeDescription } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stack-plan.ts'
-import { isFolder } from '../../api/stored-folders.ts'
-import { writtenPlaces } from '../../api/written-places.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { ComposeContainer } from '../executor.ts'
 

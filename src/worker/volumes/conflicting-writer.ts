@@ -1,14 +1,14 @@
 // One writer at a time: a container does not start while another one on this node is still stopping and writes to the same volume. Managers
 // cannot enforce this alone: they give up the tasks of a lost node, and the node may return with those tasks still running.
-// api/write-beside.ts has the exceptions.
+// api/tasks/write-beside.ts has the exceptions.
 
-import { overlaps } from '../../api/bind-sources.ts'
-import { dataMounts } from '../../api/data-mounts.ts'
+import { overlaps } from '../../api/mounts/bind-sources.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { writtenData, writtenPlaces } from '../../api/mounts/written-places.ts'
 import type { Task } from '../../api/objects.ts'
+import { mayWriteBeside } from '../../api/tasks/write-beside.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
 import type { AssignedTask } from '../../api/worker-task.ts'
-import { mayWriteBeside } from '../../api/write-beside.ts'
-import { writtenData, writtenPlaces } from '../../api/written-places.ts'
 
 export interface RunningTask {
   /** the assigned task; undefined for a container whose assignment this node has lost, so that its mounts are unknown */

@@ -2,10 +2,10 @@
 // archives and with backups, so that all three take the same locks.
 
 import { statfs } from 'node:fs/promises'
-import { dataMounts } from '../../api/data-mounts.ts'
+import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Task } from '../../api/objects.ts'
-import { guardedVolumes, isHeldElsewhere } from '../../api/restart-exclusions.ts'
-import { isFolder } from '../../api/stored-folders.ts'
+import { guardedVolumes, isHeldElsewhere } from '../../api/tasks/restart-exclusions.ts'
 import { type Command, EMPTIED_SUFFIX, type Inventory } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { firstLineage, granted, type Lineage } from '../../api/volumes/lineage.ts'

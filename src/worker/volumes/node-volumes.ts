@@ -2,9 +2,9 @@
 // the simulator has its own. api/volumes/commands.ts says what each command does.
 
 import type { Duplex } from 'node:stream'
-import type { CommandNote } from '../../api/node-command.ts'
+import type { CommandNote } from '../../api/messages/node-command.ts'
+import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { Task } from '../../api/objects.ts'
-import type { Tunnel } from '../../api/tunnel.ts'
 import type { Changes, Command, Inventory, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'

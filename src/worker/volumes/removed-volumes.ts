@@ -1,7 +1,7 @@
 // Remembers the volumes that a user has removed by name through this node's swarmd, so that the leader can tell that decision from a loss.
 // The list is in memory only: if swarmd restarts before the leader has read it, the task waits as after a loss.
 
-import { MAX_REMOVED_VOLUMES, type RemovedVolume } from '../../api/removed-volume.ts'
+import { MAX_REMOVED_VOLUMES, type RemovedVolume } from '../../api/nodes/removed-volume.ts'
 
 export class RemovedVolumes {
   readonly #identify: (name: string) => Promise<RemovedVolume | undefined>

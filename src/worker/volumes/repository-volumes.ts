@@ -2,7 +2,7 @@
 
 import { rename, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { AnonymousVolume } from '../../api/backup-commands.ts'
+import type { AnonymousVolume } from '../../api/messages/backup-commands.ts'
 import type { Command } from '../../api/volumes/commands.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'

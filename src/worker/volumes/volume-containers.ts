@@ -1,7 +1,7 @@
 // The containers that write to a volume: finds them, runs hooks in them, and pauses them for a limited time.
 
 import { readFile, rm, writeFile } from 'node:fs/promises'
-import { isFolder } from '../../api/stored-folders.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import { COPY_MAX_PAUSE_LABEL } from '../../api/volumes/labels.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { namesIn } from '../../lib/files/names-in.ts'

@@ -2,7 +2,7 @@
 // moment. A copy of files from different moments could be one that no database opens. On the wire, the command to freeze is `hold`.
 
 import { join } from 'node:path'
-import { isFolder } from '../../api/stored-folders.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Command, SourceVolume } from '../../api/volumes/commands.ts'
 import { captured, type Lineage } from '../../api/volumes/lineage.ts'
 import type { Random } from '../../lib/random.ts'

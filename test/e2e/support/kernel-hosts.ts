@@ -2,7 +2,7 @@
 // plane.
 
 import { execFile, execFileSync } from 'node:child_process'
-import type { DataPlaneRecord, OverlayNetwork, Peer } from '../../../src/api/data-plane.ts'
+import type { DataPlaneRecord, OverlayNetwork, Peer } from '../../../src/api/networks/data-plane.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SystemClock } from '../../../src/lib/time/clock.ts'
 import type { Drift } from '../../../src/overlay/kernel/entry-keeper.ts'

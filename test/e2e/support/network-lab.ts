@@ -2,7 +2,7 @@
 import type { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import { must } from '../../../lab/run.ts'
-import type { NetworkCheckJson } from '../../../src/api/network-check.ts'
+import type { NetworkCheckJson } from '../../../src/api/networks/network-check.ts'
 import { Cluster } from './cluster.ts'
 import { type Inside, insideOf } from './inside.ts'
 

@@ -12,7 +12,7 @@ import {
   type OverlayEndpoint,
   type OverlayNetwork,
   type OverlayService,
-} from '../../../src/api/data-plane.ts'
+} from '../../../src/api/networks/data-plane.ts'
 import { describeEntry } from '../../../src/overlay/kernel/entry.ts'
 import { inDialect, NFT_TRIAL, nftDialect } from '../../../src/overlay/kernel/nft-dialect.ts'
 import { outsideRoutes, outsideRules, UNMARKED_PRIORITY } from '../../../src/overlay/kernel/outside-routes.ts'

@@ -9,7 +9,7 @@ import type {
   OverlayEndpoint,
   OverlayNetwork,
   OverlayService,
-} from '../../../src/api/data-plane.ts'
+} from '../../../src/api/networks/data-plane.ts'
 import { gatewayBlock } from '../../../src/overlay/records/data-plane-config.ts'
 import { endpoint, ingress, overlayNetwork, Place, PlainNode, run } from './plain-node.ts'
 

@@ -1,9 +1,9 @@
 // Three nodes with a database whose data is in a bind mount. The test reports what each node has in that folder.
 
-import { EMPTY_FOLDER } from '../../../src/api/bind-sources.ts'
-import { blockersText } from '../../../src/api/retirement.ts'
+import { EMPTY_FOLDER } from '../../../src/api/mounts/bind-sources.ts'
 import type { ContainerSpec, Labels, MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
+import { blockersText } from '../../../src/api/volumes/retirement.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
 import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'

@@ -5,7 +5,7 @@ import {
   type ManagerMessage,
   type StreamFrame,
   type WorkerMessage,
-} from '../../../src/api/dispatcher.ts'
+} from '../../../src/api/messages/dispatcher.ts'
 import type { Node, TaskStatus } from '../../../src/api/objects.ts'
 import { decode, encode } from '../../../src/lib/encoding/codec.ts'
 import type { CloseInfo, Connection, PeerIdentity } from '../../../src/lib/net/connection.ts'

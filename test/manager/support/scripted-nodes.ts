@@ -2,9 +2,9 @@
 
 import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
-import type { FailedVolume, StoredSnapshot } from '../../../src/api/backup-commands.ts'
 import { type ListedSnapshot, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
-import type { NodeCommand } from '../../../src/api/node-command.ts'
+import type { FailedVolume, StoredSnapshot } from '../../../src/api/messages/backup-commands.ts'
+import type { NodeCommand } from '../../../src/api/messages/node-command.ts'
 import { unlessAborted } from '../../../src/lib/async/scope.ts'
 import { type Clock, formatTime } from '../../../src/lib/time/clock.ts'
 import { NodeCommands, type OpenCommand } from '../../../src/manager/links/node-commands.ts'

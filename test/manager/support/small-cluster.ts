@@ -1,12 +1,12 @@
 // A leader's loops with the real store and workers on virtual time. Entries take 2 ms to be applied, and containers behave as the image's
 // name says. There is no Raft and no network, but the leader may change at any moment.
 
-import { HOLD_MAX_MS } from '../../../src/api/data-plane.ts'
-import { closedPorts } from '../../../src/api/listening.ts'
+import { HOLD_MAX_MS } from '../../../src/api/networks/data-plane.ts'
 import { isUnknown } from '../../../src/api/object-facts.ts'
 import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/api/objects.ts'
 import type { TaskCause } from '../../../src/api/observe/task-cause.ts'
 import { compareTaskStates, isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
+import { closedPorts } from '../../../src/api/tasks/listening.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'

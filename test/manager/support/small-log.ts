@@ -1,6 +1,6 @@
 // Stands for Raft in small clusters: one store, and a leader that may change at any moment.
 
-import type { BackupState } from '../../../src/api/backup-archive.ts'
+import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../../src/manager/store/entry.ts'

@@ -6,7 +6,7 @@ import {
   type OverlayNetwork,
   type OverlayService,
   type Peer,
-} from '../../../src/api/data-plane.ts'
+} from '../../../src/api/networks/data-plane.ts'
 import type { LocalAttachment } from '../../../src/overlay/records/desired-state.ts'
 
 export const DATA_PATH_PORT = 4789

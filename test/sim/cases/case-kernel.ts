@@ -1,6 +1,6 @@
 // The data plane of a case's node. It runs the production probes, so it learns of dead tasks and silent peers as late as a real node does.
 
-import { balancedOver, type DataPlaneKey, type OverlayEndpoint } from '../../../src/api/data-plane.ts'
+import { balancedOver, type DataPlaneKey, type OverlayEndpoint } from '../../../src/api/networks/data-plane.ts'
 import type { Random } from '../../../src/lib/random.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
 import { Bypass } from '../../../src/overlay/probe/bypass.ts'

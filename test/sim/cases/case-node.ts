@@ -1,6 +1,6 @@
 // A node of a case: the production agent on a simulated engine, data plane and volumes.
 
-import { EMPTY_FOLDER } from '../../../src/api/bind-sources.ts'
+import { EMPTY_FOLDER } from '../../../src/api/mounts/bind-sources.ts'
 import type { Log } from '../../../src/lib/log.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'

@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import type { Node, Service, Task } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'

@@ -2,9 +2,9 @@
 // it counts what serves the client, whatever the managers believe: at each look, and whenever the managers tell a working task to stop.
 // During faults, managers cannot know that. An update must then still keep its pace, counted by the successors that they have seen running.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
-import { networkOwnerName } from '../../../src/api/service-labels.ts'
+import { networkOwnerName } from '../../../src/api/services/service-labels.ts'
 import { compareTaskStates, type ServiceSpec } from '../../../src/api/spec.ts'
 import { moveOrder } from '../../../src/manager/orchestrator/rebalance-run.ts'
 import type { Store } from '../../../src/manager/store/store.ts'

@@ -1,6 +1,6 @@
 // Checks when kernels hold new connections: only while a service has a successor that may still answer, and never for long.
 
-import { HOLD_MAX_MS, type OverlayService } from '../../../src/api/data-plane.ts'
+import { HOLD_MAX_MS, type OverlayService } from '../../../src/api/networks/data-plane.ts'
 import { isTerminal, isToRun } from '../../../src/api/spec.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'

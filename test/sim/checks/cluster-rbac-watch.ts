@@ -3,7 +3,7 @@
 
 import type { Cluster, Service, Stack, User } from '../../../src/api/objects.ts'
 import type { Rights } from '../../../src/api/rbac/rights.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { StoreEvent, StoreView, Transaction } from '../../../src/manager/store/types.ts'
 import { aConfig } from '../../support/objects.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'

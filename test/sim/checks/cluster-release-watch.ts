@@ -1,9 +1,9 @@
 // Checks releases by what the pipelines have asked for and what tasks have done. It uses none of the product's code for releases.
 
-import { dependenciesOf } from '../../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { Release, Service, Task } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
+import { dependenciesOf } from '../../../src/api/stacks/depends-on.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import { mayWait } from '../cluster/cluster-dependencies.ts'
 import { completes, failsEarly } from '../cluster/cluster-programs.ts'

@@ -1,6 +1,6 @@
 // Requests between simulated swarmds, with one question and one answer for each connection. Production uses HTTPS.
 
-import type { ManagerAddress } from '../../../src/api/manager-address.ts'
+import type { ManagerAddress } from '../../../src/api/networks/manager-address.ts'
 import { decode, encode } from '../../../src/lib/encoding/codec.ts'
 import { CodedError, errorCode, errorMessage } from '../../../src/lib/errors.ts'
 import type { Connection, Dialer } from '../../../src/lib/net/connection.ts'

@@ -1,15 +1,15 @@
 // Checks every manager's store after each entry: conditions on each state, and on each step to the next.
 
+import { PIN_LABEL } from '../../../src/api/cluster/rollout.ts'
 import { LEVELS } from '../../../src/api/feature-levels.ts'
-import { isBypassed, isBypassedAsMissing } from '../../../src/api/missing-node.ts'
-import { isNodeLocal } from '../../../src/api/node-local-network.ts'
+import { isNodeLocal } from '../../../src/api/networks/node-local-network.ts'
 import { heldVirtualIps } from '../../../src/api/object-facts.ts'
 import type { Cluster, Node, Service, Task } from '../../../src/api/objects.ts'
-import { PIN_LABEL } from '../../../src/api/rollout.ts'
 import { compareTaskStates, isTerminal } from '../../../src/api/spec.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
+import { isBypassed, isBypassedAsMissing } from '../../../src/manager/tasks/missing-node.ts'
 import { checkHostname } from '../checks/cluster-hostnames.ts'
 import { checkStopped } from '../checks/cluster-stops.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'

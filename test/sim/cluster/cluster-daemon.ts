@@ -1,8 +1,8 @@
 // One run of a simulated swarmd: always a worker, and a manager while its certificate says so. It follows src/daemon/cluster-node.ts,
 // with simplified certificates.
 
-import type { BackupState } from '../../../src/api/backup-archive.ts'
-import type { ManagerAddress } from '../../../src/api/manager-address.ts'
+import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
+import type { ManagerAddress } from '../../../src/api/networks/manager-address.ts'
 import { ContainerAttachments } from '../../../src/daemon/container-attachments.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'

@@ -3,7 +3,7 @@
 // after a minute.
 
 import { isDeepStrictEqual } from 'node:util'
-import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../../src/api/data-plane.ts'
+import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../../src/api/networks/data-plane.ts'
 import type { Node } from '../../../src/api/objects.ts'
 import { isTerminal } from '../../../src/api/spec.ts'
 import { deriveRecord, networksOfService, peerOf } from '../../../src/manager/dispatcher/data-plane-records.ts'

@@ -1,10 +1,10 @@
 // Checks that no task of a service gets a node before the service's dependencies have been met, and that no slot is restarted repeatedly
 // without a reason. It has its own code for that, independent of the scheduler.
 
-import { type Dependency, dependenciesOf } from '../../../src/api/depends-on.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { compareTaskStates } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { type Dependency, dependenciesOf } from '../../../src/api/stacks/depends-on.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'

@@ -1,7 +1,7 @@
 // The operator switches the encryption of all traffic on and off. When the cluster says `on`, no node sends in clear, and in the end it
 // has what the operator has asked for.
 
-import { sendsEncrypted } from '../../../src/api/cluster-encryption.ts'
+import { sendsEncrypted } from '../../../src/api/networks/cluster-encryption.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
 import { encryptionStatus } from '../../../src/manager/membership/encryption-stage.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'

@@ -2,8 +2,8 @@
 // service asks for that address.
 
 import { hasFeature } from '../../../src/api/feature-levels.ts'
+import { staticAddresses } from '../../../src/api/networks/static-addresses.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
-import { staticAddresses } from '../../../src/api/static-addresses.ts'
 import { deriveRecord } from '../../../src/manager/dispatcher/data-plane-records.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { isRunning } from '../../../src/manager/tasks/slots.ts'

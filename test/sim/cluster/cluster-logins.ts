@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { specsEqual } from '../../../src/api/spec-equality.ts'
+import { specsEqual } from '../../../src/api/specs/spec-equality.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 
 const HUB = 'docker.io'

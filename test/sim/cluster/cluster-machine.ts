@@ -1,8 +1,8 @@
 // A simulated machine. Its disks, its engine and its files outlive the swarmd that runs on it, which may be stopped or killed, or lose
 // power together with the machine.
 
-import type { BackupState } from '../../../src/api/backup-archive.ts'
-import type { ManagerAddress } from '../../../src/api/manager-address.ts'
+import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
+import type { ManagerAddress } from '../../../src/api/networks/manager-address.ts'
 import { errorCode, errorMessage } from '../../../src/lib/errors.ts'
 import type { Log } from '../../../src/lib/log.ts'
 import type { Connection, DialOptions } from '../../../src/lib/net/connection.ts'

@@ -1,8 +1,8 @@
 // The manager part of a simulated swarmd: a production Manager with the simulated network and disk. Simulated connections and given
 // identities replace the sockets, HTTPS and certificates of src/daemon, with the same rules.
 
-import type { BackupState } from '../../../src/api/backup-archive.ts'
-import type { ManagerAddress } from '../../../src/api/manager-address.ts'
+import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
+import type { ManagerAddress } from '../../../src/api/networks/manager-address.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { Log } from '../../../src/lib/log.ts'

@@ -10,7 +10,7 @@ import {
   LINK_SUBNET_LABEL,
   NODE_SUBNET_LABEL,
   nodeRangesOf,
-} from '../../../src/api/node-ranges.ts'
+} from '../../../src/api/networks/node-ranges.ts'
 import { subnetsOf } from '../../../src/api/object-facts.ts'
 import { formatCidr, overlaps, parseCidr } from '../../../src/lib/ip/cidr.ts'
 import { uniqueLocalPool } from '../../../src/manager/addresses/subnets.ts'

@@ -2,10 +2,10 @@
 // another program. After the faults, a backup has to succeed.
 
 import { deserialize } from 'node:v8'
-import type { BackupState } from '../../../src/api/backup-archive.ts'
 import type { RestoreRequest } from '../../../src/api/backups/restore-json.ts'
 import { tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
 import { STATE_FILE } from '../../../src/api/backups/state-keys.ts'
+import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
 import { BACKUPS } from '../../../src/api/settings/backups.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { formatTime, parseTime } from '../../../src/lib/time/clock.ts'

@@ -5,7 +5,7 @@
 
 import { parseSnapshot, type Snapshot } from '../../../src/api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE } from '../../../src/api/backups/state-keys.ts'
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import { downloadId } from '../../../src/api/volumes/restore.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'

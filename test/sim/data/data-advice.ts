@@ -1,9 +1,9 @@
 // The operator after the faults. They bring every machine back into the cluster, remove the nodes that are gone, and then do what
 // `volume check` and the errors of waiting tasks tell them, one command at a time. That has to be enough for all services to run.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { pinsLevel } from '../../../src/api/cluster/rollout.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
-import { pinsLevel } from '../../../src/api/rollout.ts'
 import { WRITERS_LABEL } from '../../../src/api/volumes/labels.ts'
 import { errorMessage } from '../../../src/lib/errors.ts'
 import { matchingVolumes } from '../../../src/manager/control/volumes/volumes.ts'

@@ -1,7 +1,7 @@
 // Checks the five rules of docs/reference/volumes.md at each start of a container and after each change, also after a restore or a forced cluster.
 // It checks from the contents of the disks, the operator's commands and what users are told; it asks the product for no decision.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import { KEPT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { Store } from '../../../src/manager/store/store.ts'

@@ -1,7 +1,7 @@
 // Rules 1 and 2: a task starts on the newest data of its slot, or says that it does not. A slot's claim is the disk on which its last task
 // started. Claims belong to the volume's name and the slot's number, so they outlast the name of the service.
 
-import type { DataMount } from '../../../src/api/data-mounts.ts'
+import type { DataMount } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'

@@ -1,9 +1,9 @@
 // The commands of swarmctl that concern data, through the production control functions. Each tells the checker what the operator has
 // accepted, and counts its outcome.
 
-import { writtenMounts } from '../../../src/api/data-mounts.ts'
+import { PIN_LABEL } from '../../../src/api/cluster/rollout.ts'
+import { writtenMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Node, Volume } from '../../../src/api/objects.ts'
-import { PIN_LABEL } from '../../../src/api/rollout.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'

@@ -1,6 +1,6 @@
 // Lists what is still wrong with data after the faults have ended and the operator has followed the cluster's advice.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import { copySettings } from '../../../src/api/volumes/labels.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'

@@ -1,6 +1,6 @@
 // The claims and tasks for which the manual withdraws a promise about data. A run marks each limit that has exempted something.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 

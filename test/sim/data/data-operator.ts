@@ -1,8 +1,8 @@
 // An operator who draws from everything that swarmctl can do to data, at any moment and without regard for what is going on.
 
+import { pinsLevel } from '../../../src/api/cluster/rollout.ts'
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
-import { pinsLevel } from '../../../src/api/rollout.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'

@@ -1,7 +1,7 @@
 // What a recovery from a copy promises: the copy is whole, from one moment and as new as the task's notice says. An automatic recovery
 // also waits, takes no copy that is too old, and finds a fenced holder stopped.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import type { Labels } from '../../../src/api/spec.ts'
 import { WAIT_LABEL } from '../../../src/api/volumes/labels.ts'

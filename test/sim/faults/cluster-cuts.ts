@@ -1,10 +1,10 @@
 // Cuts cables in a cluster without other faults: that of the leader, and those of most workers, at once or in turn. Nobody hears a connection close.
 
-import { isSpared } from '../../../src/api/missing-node.ts'
 import type { Node } from '../../../src/api/objects.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { updateNode } from '../../../src/manager/control/cluster/nodes.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
+import { isSpared } from '../../../src/manager/tasks/missing-node.ts'
 import { SIMULATED_SMALL_UP_TO } from '../cluster/cluster-data-plane.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { Observer, SimulatedCluster } from '../cluster/simulated-cluster.ts'

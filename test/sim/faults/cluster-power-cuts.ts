@@ -1,11 +1,11 @@
 // Power cuts after which nodes find no leader, in a cluster whose label `io.swarmctl.resume` comes and goes. All other checks apply to the
 // resumed tasks as they do to those of a node in a cut.
 
-import { resumesTasks } from '../../../src/api/cluster-settings.ts'
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import { isFenced } from '../../../src/api/object-facts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
+import { resumesTasks } from '../../../src/api/settings/cluster-settings.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
 import { TIMES } from '../../../src/api/times.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'

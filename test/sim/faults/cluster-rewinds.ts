@@ -1,7 +1,7 @@
 // The two ways in which a cluster continues from an earlier state while faults go on: from a backup after all managers are lost, and from
 // one manager that the others have left behind. The disks of the nodes are then newer than the cluster's records.
 
-import type { BackupState } from '../../../src/api/backup-archive.ts'
+import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
 import { allObjects } from '../../../src/api/kinds/kinds.ts'
 import { createKey, createRequest } from '../../../src/lib/crypto/x509.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'

@@ -2,6 +2,10 @@
 
 import type { Readable, Writable } from 'node:stream'
 import { serialize } from 'node:v8'
+import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
+import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
+import { type ListedSnapshot, type SnapshotSubject, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
+import { allObjects } from '../../../src/api/kinds/kinds.ts'
 import type {
   AnonymousVolume,
   BackupCommandOf,
@@ -11,11 +15,7 @@ import type {
   StoredSnapshot,
   StoredVolumes,
   VolumeToStore,
-} from '../../../src/api/backup-commands.ts'
-import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
-import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
-import { type ListedSnapshot, type SnapshotSubject, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
-import { allObjects } from '../../../src/api/kinds/kinds.ts'
+} from '../../../src/api/messages/backup-commands.ts'
 import type { Progress } from '../../../src/api/volumes/commands.ts'
 import type { Random } from '../../../src/lib/random.ts'
 import { type Clock, sleep } from '../../../src/lib/time/clock.ts'

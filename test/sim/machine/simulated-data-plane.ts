@@ -1,9 +1,9 @@
 // Simulates a machine's data plane on virtual time, for the simulator and for tests. The data plane outlives the worker, needs time for
 // changes, and can be unreachable.
 
-import type { DataPlaneKey, DataPlaneReport } from '../../../src/api/data-plane.ts'
-import type { ProbeAnswer } from '../../../src/api/network-check.ts'
-import { completeRanges, DEFAULT_NODE_RANGES } from '../../../src/api/node-ranges.ts'
+import type { DataPlaneKey, DataPlaneReport } from '../../../src/api/networks/data-plane.ts'
+import type { ProbeAnswer } from '../../../src/api/networks/network-check.ts'
+import { completeRanges, DEFAULT_NODE_RANGES } from '../../../src/api/networks/node-ranges.ts'
 import { untilAborted } from '../../../src/lib/async/scope.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'

@@ -1,9 +1,9 @@
 // A folder and an engine's logs in memory, for the production keeper of logs.
 
-import { DETAILS_FRAME } from '../../../src/api/dispatcher.ts'
 import type { LogOrigin } from '../../../src/api/logs/kept-logs.ts'
 import { encodeFrame, STREAM } from '../../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../../src/api/logs/log-options.ts'
+import { DETAILS_FRAME } from '../../../src/api/messages/dispatcher.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
 import type { LogSafeguards } from '../../../src/worker/docker/log-links.ts'

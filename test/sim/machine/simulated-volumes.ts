@@ -1,7 +1,7 @@
 // The volumes of a simulated machine. The data of a volume is the list of all writes to it. A container writes to all its writable volumes
 // when it starts, while it runs, when it ends, and whenever one of them has been read without a pause, so that such a read is always outdated.
 
-import { dataMounts } from '../../../src/api/data-mounts.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { Labels } from '../../../src/api/spec.ts'
 import type { Command, Inventory } from '../../../src/api/volumes/commands.ts'

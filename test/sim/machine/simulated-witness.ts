@@ -1,6 +1,6 @@
 // The witness of a simulated machine: the real one, looking at the simulated engine.
 
-import type { WitnessCommand } from '../../../src/api/witness.ts'
+import type { WitnessCommand } from '../../../src/api/messages/witness.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import type { Dialer } from '../../../src/lib/net/connection.ts'
 import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'

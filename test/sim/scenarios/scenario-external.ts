@@ -1,7 +1,7 @@
 // A database with a volume moves out of the cluster in a release that fails, and a manual rollback brings it back.
 
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { parseTime } from '../../../src/lib/time/clock.ts'
 import { rollBackRelease } from '../../../src/manager/control/stacks/store-release.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'

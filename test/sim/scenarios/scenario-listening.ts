@@ -1,6 +1,6 @@
 // Scenarios with programs that open their port late or never.
 
-import { HOLD_MAX_MS } from '../../../src/api/data-plane.ts'
+import { HOLD_MAX_MS } from '../../../src/api/networks/data-plane.ts'
 import { isHeld, refusingHost } from '../checks/cluster-holds.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'

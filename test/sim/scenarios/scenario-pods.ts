@@ -1,8 +1,8 @@
 // Scenarios with a pod: `app` runs in the network namespace of `vpn`.
 
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { Run } from '../checks/cluster-client.ts'
 import type { ProgramEvent } from '../machine/simulated-engine.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'

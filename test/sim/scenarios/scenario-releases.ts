@@ -1,10 +1,10 @@
 // Scenarios with a stack, most of them with a long migration in one of its three forms.
 
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { Node } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { VOLUMES_LABEL } from '../../../src/api/volumes/labels.ts'
 import type { Run } from '../checks/cluster-client.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'

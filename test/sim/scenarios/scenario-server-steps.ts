@@ -1,9 +1,9 @@
 // A scenario in which releases change a step that may start a server on the data of a running database.
 
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { ContainerSpec, ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { AWAITED_SCRIPT } from '../checks/cluster-databases.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'
 import type { Program } from '../cluster/cluster-programs.ts'

@@ -1,9 +1,9 @@
 // A scenario in which everyday commands would give a database a second server.
 
+import { scalingBack } from '../../../src/api/database/empty-replicas-text.ts'
 import { DATABASE_LABEL } from '../../../src/api/database/role.ts'
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
-import { scalingBack } from '../../../src/api/empty-replicas-text.ts'
 import type { ContainerSpec } from '../../../src/api/spec.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { clusterStatus, findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'

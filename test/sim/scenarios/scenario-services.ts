@@ -1,8 +1,8 @@
 // Scenarios with single services.
 
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
 import { PRE_START_LABEL } from '../../../src/api/hooks/pre-start.ts'
 import type { Node } from '../../../src/api/objects.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
 import { createSecret, removeUnused } from '../../../src/manager/control/secrets-configs.ts'

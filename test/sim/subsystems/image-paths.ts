@@ -2,9 +2,9 @@
 
 import { setMaxListeners } from 'node:events'
 import { text } from 'node:stream/consumers'
-import type { StreamFrame } from '../../../src/api/dispatcher.ts'
-import type { NodeCommand } from '../../../src/api/node-command.ts'
-import { Tunnel } from '../../../src/api/tunnel.ts'
+import type { StreamFrame } from '../../../src/api/messages/dispatcher.ts'
+import type { NodeCommand } from '../../../src/api/messages/node-command.ts'
+import { Tunnel } from '../../../src/api/messages/tunnel.ts'
 import { unlessAborted } from '../../../src/lib/async/scope.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'

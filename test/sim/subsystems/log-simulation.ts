@@ -2,8 +2,8 @@
 // deletes logs, the disk comes under pressure, and swarmd is killed at any moment.
 
 import { createHash } from 'node:crypto'
-import type { DiskPressure } from '../../../src/api/disk-pressure.ts'
 import { timeOfLine } from '../../../src/api/logs/log-frames.ts'
+import type { DiskPressure } from '../../../src/api/nodes/disk-pressure.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'

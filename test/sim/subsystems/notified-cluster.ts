@@ -1,8 +1,8 @@
 // The real store and the leader's notifier on virtual time, with a list of problems that the test writes and a receiver that it breaks.
 
-import type { ChannelSpecJson } from '../../../src/api/channel-json.ts'
 import type { Channel } from '../../../src/api/objects.ts'
 import type { ProblemJson } from '../../../src/api/observe/problems.ts'
+import type { ChannelSpecJson } from '../../../src/api/responses/channel-json.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'

@@ -1,6 +1,11 @@
 // Data planes without a leader: production's watch and bypass on each node, over a simulated network whose kernels send probes back.
 
-import { balancedOver, type DataPlaneRecord, type OverlayEndpoint, type Peer } from '../../../src/api/data-plane.ts'
+import {
+  balancedOver,
+  type DataPlaneRecord,
+  type OverlayEndpoint,
+  type Peer,
+} from '../../../src/api/networks/data-plane.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { Bypass } from '../../../src/overlay/probe/bypass.ts'
 import { type Channel, type Findings, NO_FINDINGS, PathWatch } from '../../../src/overlay/probe/path-watch.ts'

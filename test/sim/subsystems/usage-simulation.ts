@@ -11,7 +11,7 @@ import {
   usageValues,
 } from '../../../src/api/observe/usage.ts'
 import { ADMIN, type Rights } from '../../../src/api/rbac/rights.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { scopedView } from '../../../src/manager/rbac/scoped-view.ts'
 import { collectUsage, NODE_MS, type OpenUsage } from '../../../src/manager/usage/collect-usage.ts'

@@ -2,7 +2,7 @@
 // which fail, and by hand.
 
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { updateService } from '../../../src/manager/control/services/services.ts'
 import { find } from '../../../src/manager/store/lookup.ts'

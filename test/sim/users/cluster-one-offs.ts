@@ -1,7 +1,7 @@
 // People who use `swarmctl run`, and whose clients may die at any step. A command starts at most once, and only after its client has asked.
 // In the end, none is left.
 
-import { ONE_OFF_RENEW_MS } from '../../../src/api/one-off.ts'
+import { ONE_OFF_RENEW_MS } from '../../../src/api/jobs/one-off.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'

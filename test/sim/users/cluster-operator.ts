@@ -1,12 +1,12 @@
 // The users of a simulated cluster. They choose random requests and send them to the manager that they believe to be the leader, through
 // the API's handlers.
 
-import { DEPENDS_ON_LABEL } from '../../../src/api/depends-on.ts'
+import { PUBLISH_LABEL_PREFIX, publishLabel } from '../../../src/api/networks/publish-addresses.ts'
+import { staticAddresses, staticAddressLabel } from '../../../src/api/networks/static-addresses.ts'
 import type { Network, Node, Service } from '../../../src/api/objects.ts'
-import { PUBLISH_LABEL_PREFIX, publishLabel } from '../../../src/api/publish-addresses.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import type { Labels, PortConfig, ServiceSpec, SwarmSpec, UpdateConfig } from '../../../src/api/spec.ts'
-import { staticAddresses, staticAddressLabel } from '../../../src/api/static-addresses.ts'
+import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
 import { formatAddress, parseCidr } from '../../../src/lib/ip/cidr.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'

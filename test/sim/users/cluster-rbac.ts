@@ -2,12 +2,12 @@
 // rights are, through the same rights, views and proposers as at the API's authorizer. Requests are repeated after an election as they are there.
 
 import { X509Certificate } from 'node:crypto'
-import { userName } from '../../../src/api/audit.ts'
+import { userName } from '../../../src/api/cluster/audit.ts'
 import type { Caller } from '../../../src/api/rbac/caller.ts'
 import { type Action, may } from '../../../src/api/rbac/rights.ts'
 import type { UserSpecJson } from '../../../src/api/rbac/user-json.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { asksForRetry } from '../../../src/daemon/api/http/call.ts'
 import { createKey, createRequest } from '../../../src/lib/crypto/x509.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'

@@ -3,7 +3,7 @@
 
 import type { DeployRequest, ReleasedService } from '../../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { withReferences } from '../../../src/planner/plan-stack.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'

@@ -2,8 +2,8 @@
 
 import { updateWait } from '../../../src/api/convergence/older-texts.ts'
 import { ServiceWatch, type Stage } from '../../../src/api/convergence/service-watch.ts'
-import type { NodeJson } from '../../../src/api/docker-json.ts'
 import type { Service } from '../../../src/api/objects.ts'
+import type { NodeJson } from '../../../src/api/responses/docker-json.ts'
 import { serviceJson, taskJson } from '../../../src/manager/render/render.ts'
 import { isUpToDate } from '../../../src/manager/specs/up-to-date.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'

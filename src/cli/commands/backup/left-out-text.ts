@@ -1,8 +1,8 @@
 // What `backup init` and `backup run` say about data that is in no backup.
 
 import type { RunVolumeJson } from '../../../api/backups/json.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 
 /** One warning for each entry, followed by advice on how to include bind mounts. */
 export function leftOutText(leftOut: readonly RunVolumeJson[]): string {

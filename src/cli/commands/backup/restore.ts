@@ -1,15 +1,15 @@
 // `swarmctl backup restore` asks the managers to restore volumes, and shows the progress. The restore goes on without the client.
 
-import { DAMAGED_SUFFIX } from '../../../api/backup-commands.ts'
 import type {
   RestoredVolumeJson,
   RestoreJson,
   RestoreRequest,
   RestoreStopJson,
 } from '../../../api/backups/restore-json.ts'
-import { listedReference } from '../../../api/references.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
+import { DAMAGED_SUFFIX } from '../../../api/messages/backup-commands.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { listedReference } from '../../../api/volumes/references.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { parseTime, sleep } from '../../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'

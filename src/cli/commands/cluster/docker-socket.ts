@@ -1,6 +1,6 @@
 // `swarmctl cluster docker-socket` puts swarmd at /var/run/docker.sock of nodes, or gives that path back to their engines.
 
-import type { NodeJson } from '../../../api/docker-json.ts'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'

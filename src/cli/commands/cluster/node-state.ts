@@ -1,6 +1,6 @@
 // What the managers say about a node's connection to them.
 
-import type { NodeJson } from '../../../api/docker-json.ts'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 
 export function isReady(node: NodeJson | undefined): boolean {
   return node?.Status?.State === 'ready'

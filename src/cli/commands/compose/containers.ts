@@ -1,9 +1,9 @@
 // Finds the containers of a project's services, on all nodes.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { oneOffName } from '../../../api/hooks/step-job.ts'
-import { isRunService, isRunServiceOf } from '../../../api/run-service.ts'
+import { isRunService, isRunServiceOf } from '../../../api/projects/run-service.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -1,6 +1,6 @@
 // Leaves out the services that stand for a host outside the cluster, for commands that act on containers.
 
-import { standsForText } from '../../../api/external-host.ts'
+import { standsForText } from '../../../api/services/external-host.ts'
 import type { Context } from '../../command.ts'
 import type { ProjectService } from './services.ts'
 

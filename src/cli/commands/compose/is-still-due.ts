@@ -2,7 +2,7 @@
 
 import { progressTracker } from '../../../api/convergence/progress.ts'
 import { hasEnded, isLive, isServingOrDone, newestFirst } from '../../../api/convergence/slot-state.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 
 /**
  * Whether a replica is meant to run, and does not. One in a crash loop counts even while it runs for a moment.

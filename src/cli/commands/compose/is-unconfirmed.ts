@@ -1,6 +1,6 @@
 // Decides whether the container of a task that was told to stop may still run.
 
-import type { NodeJson, TaskJson } from '../../../api/docker-json.ts'
+import type { NodeJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
 
 /** Whether the task has a node that has not reported its end. The managers orphan a task without such a report. */

@@ -1,9 +1,9 @@
 // Services that do their work and end, such as a migration or a backup.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import { dependenciesOf } from '../../../api/depends-on.ts'
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
 import { orUndefined } from '../../docker/client.ts'

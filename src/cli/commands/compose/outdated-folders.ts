@@ -1,6 +1,6 @@
 // A script that stops a project to archive its folders would save the data of the day of the move, because that data is in volumes now.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'

@@ -1,6 +1,6 @@
 // Selects a project's containers among those of a node without a leader.
 
-import { validKey } from '../../../api/compose-key.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { Flags } from '../../line/flags.ts'

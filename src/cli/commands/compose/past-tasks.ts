@@ -1,7 +1,7 @@
 // Finds the tasks that `compose start` must not take for its result. Pure.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import type { TaskJson } from '../../../api/docker-json.ts'
+import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 

@@ -1,10 +1,10 @@
 // `swarmctl compose ps` lists the newest task of each replica.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
+import { addressAndPort, addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
-import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'

@@ -1,7 +1,7 @@
 // `swarmctl compose pull`.
 
-import { validKey } from '../../../api/compose-key.ts'
-import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { isExternal } from '../../compose/is-external.ts'

@@ -1,6 +1,6 @@
 // `swarmctl compose restart`.
 
-import { packedMounts } from '../../../api/project-files.ts'
+import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { Context } from '../../command.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'

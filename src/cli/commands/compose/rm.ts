@@ -1,6 +1,6 @@
 // `swarmctl compose rm`.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { anonymousVolume } from '../../../api/volumes/project-names.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'

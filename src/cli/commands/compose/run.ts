@@ -1,10 +1,10 @@
 // `swarmctl compose exec` and `run`.
 
-import type { TaskJson } from '../../../api/docker-json.ts'
-import { standsForText } from '../../../api/external-host.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
-import { withoutImageVolumes } from '../../../api/image-volumes.ts'
-import { runServiceName } from '../../../api/run-service.ts'
+import { withoutImageVolumes } from '../../../api/mounts/image-volumes.ts'
+import { runServiceName } from '../../../api/projects/run-service.ts'
+import type { TaskJson } from '../../../api/responses/docker-json.ts'
+import { standsForText } from '../../../api/services/external-host.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { SETTING_PREFIX } from '../../../api/settings/setting.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'

@@ -1,8 +1,8 @@
 // Finds the deployed services of a project by their names in its Compose file.
 
-import { validKey } from '../../../api/compose-key.ts'
-import type { ServiceJson } from '../../../api/docker-json.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
 import type { Context } from '../../command.ts'

@@ -1,6 +1,6 @@
 // The request that stops or starts one service.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 

@@ -1,9 +1,9 @@
 // `swarmctl compose start`.
 
-import { dependenciesOf } from '../../../api/depends-on.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { networkOwnerName } from '../../../api/service-labels.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'

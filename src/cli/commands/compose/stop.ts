@@ -1,9 +1,9 @@
 // `swarmctl compose stop` and `kill`.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
+import { MAX_STOP_SECONDS } from '../../../api/projects/stop-timeout.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
-import { MAX_STOP_SECONDS } from '../../../api/stop-timeout.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'

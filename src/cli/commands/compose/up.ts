@@ -1,6 +1,6 @@
 // `swarmctl compose up`.
 
-import { validKey } from '../../../api/compose-key.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'

@@ -2,10 +2,10 @@
 
 import { slotTask } from '../../../api/convergence/slot-task.ts'
 import { isSuperseded } from '../../../api/convergence/superseded.ts'
-import type { TaskJson } from '../../../api/docker-json.ts'
 import { causeLine, plainOutput } from '../../../api/observe/task-cause.ts'
-import { maskedSecretIds } from '../../../api/project-files.ts'
 import type { WhoamiJson } from '../../../api/rbac/user-json.ts'
+import type { TaskJson } from '../../../api/responses/docker-json.ts'
+import { maskedSecretIds } from '../../../api/stacks/project-files.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'

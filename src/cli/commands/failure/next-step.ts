@@ -1,7 +1,7 @@
 // Chooses the command that a user should run after a failed deployment. It offers only a rollback that has something to return to. Pure.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
 import type { ReleaseJson } from '../../../api/releases/json.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { NextStep } from './failure-block.ts'
 

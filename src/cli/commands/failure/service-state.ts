@@ -4,9 +4,9 @@ import { slotCondition } from '../../../api/convergence/slot-condition.ts'
 import { hasEnded, isDone, isLive, mayExit, newestFirst, type Slot } from '../../../api/convergence/slot-state.ts'
 import { serves, slotTask } from '../../../api/convergence/slot-task.ts'
 import { unsaidWait } from '../../../api/convergence/waiting-text.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { isForWriter, type TaskWait } from '../../../api/observe/task-wait.ts'
-import { specsEqual } from '../../../api/spec-equality.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { specsEqual } from '../../../api/specs/spec-equality.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 
 export type Availability =

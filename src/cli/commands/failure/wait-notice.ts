@@ -3,9 +3,9 @@
 
 import { updateWait } from '../../../api/convergence/older-texts.ts'
 import { isLive } from '../../../api/convergence/slot-state.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { lacksCommand } from '../../../api/observe/task-cause.ts'
 import { waitLine } from '../../../api/observe/task-wait.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { columnsOf, type ProgressDisplay } from '../../output/progress-display.ts'

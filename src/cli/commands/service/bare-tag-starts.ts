@@ -1,6 +1,6 @@
 // Recognizes a service that was deployed without a valid login: its look-up has failed, and so have its pulls.
 
-import type { TaskJson } from '../../../api/docker-json.ts'
+import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { anyOf } from '../../line/flags.ts'

@@ -1,8 +1,8 @@
 // The commands of `swarmctl service`.
 
-import type { NetworkJson, ServiceJson } from '../../../api/docker-json.ts'
-import { hasCredentials } from '../../../api/registry-login.ts'
-import { pullPolicy } from '../../../api/service-labels.ts'
+import { hasCredentials } from '../../../api/images/registry-login.ts'
+import type { NetworkJson, ServiceJson } from '../../../api/responses/docker-json.ts'
+import { pullPolicy } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { cut, parseUint } from '../../../lib/go-text/strconv.ts'

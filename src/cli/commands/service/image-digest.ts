@@ -1,6 +1,5 @@
 // Pins a service's image to the registry's current digest, so that all nodes run the same image.
 
-import { externalHost } from '../../../api/external-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import {
   type ImageDigests,
@@ -10,7 +9,8 @@ import {
 } from '../../../api/images/deployed-digest.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import { pullPolicy } from '../../../api/service-labels.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
+import { pullPolicy } from '../../../api/services/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
 import type { Context } from '../../command.ts'

@@ -1,9 +1,9 @@
 // Finds the tasks for which the names of an external service still wait.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { LastTask } from '../../../api/external/last-task-text.ts'
-import { referenceAmong } from '../../../api/references.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
+import { referenceAmong } from '../../../api/volumes/references.ts'
 
 /** The service's tasks that may still run, also on a node that is down. */
 export function lastTasks(

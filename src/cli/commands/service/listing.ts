@@ -1,7 +1,7 @@
 // The tables of `service ls` and `service ps`.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { addressAndPort, addressesOfOpenPort } from '../../../api/publish-addresses.ts'
+import { addressAndPort, addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -2,9 +2,9 @@
 
 import type { IncomingMessage } from 'node:http'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { standsForText } from '../../../api/external-host.ts'
 import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { standsForText } from '../../../api/services/external-host.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../../lib/go-text/units.ts'

@@ -1,7 +1,7 @@
 // The page of `service inspect --pretty`, with the same lines as docker's.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
-import { addressesOfOpenPort, publishedTexts } from '../../../api/publish-addresses.ts'
+import { addressesOfOpenPort, publishedTexts } from '../../../api/networks/publish-addresses.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { PortConfig, ServiceSpec, UpdateConfig } from '../../../api/spec.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { printFloat } from '../../../lib/go-text/template/value.ts'

@@ -1,6 +1,6 @@
 // Looks up the ids of the networks, secrets and configs that the user names in flags, because specs contain ids.
 
-import type { NetworkJson, SecretJson } from '../../../api/docker-json.ts'
+import type { NetworkJson, SecretJson } from '../../../api/responses/docker-json.ts'
 import type { ConfigReference, Privileges, SecretReference } from '../../../api/spec.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'

@@ -1,7 +1,8 @@
 // Applies the flags of `service update` to a service's spec. All other fields stay as they are, even those that
 // swarmctl does not know. A --…-rm flag removes from what the service has, never from what the same command adds.
 
-import { labelOfPort } from '../../../api/publish-addresses.ts'
+import { labelOfPort } from '../../../api/networks/publish-addresses.ts'
+import { staticAddressLabel } from '../../../api/networks/static-addresses.ts'
 import type {
   ContainerSpec,
   GenericResource,
@@ -12,7 +13,6 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../../../api/spec.ts'
-import { staticAddressLabel } from '../../../api/static-addresses.ts'
 import { withNextUint64 } from '../../../lib/encoding/exact-json.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

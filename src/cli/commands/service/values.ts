@@ -3,6 +3,7 @@
 
 import { isIP, SocketAddress } from 'node:net'
 import { resolve } from 'node:path'
+import { staticAddressLabel } from '../../../api/networks/static-addresses.ts'
 import type {
   ConfigReference,
   GenericResource,
@@ -12,7 +13,6 @@ import type {
   Privileges,
   SecretReference,
 } from '../../../api/spec.ts'
-import { staticAddressLabel } from '../../../api/static-addresses.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut, parseInt64, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'

@@ -1,8 +1,8 @@
 // Waits until the names of a service lead to the host outside the cluster. Unlike a scale to 0, this also waits for a task on a node that
 // is down, because the names do.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { LAST_TASK_MS, lastTaskText } from '../../../api/external/last-task-text.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'

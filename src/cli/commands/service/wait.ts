@@ -2,7 +2,7 @@
 // commands `service create`, `update`, `scale` and `rollback` wait unless the user gives --detach.
 
 import { ServiceWatch, type WatchOptions } from '../../../api/convergence/service-watch.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'

@@ -1,8 +1,8 @@
 // Applies a plan with one request for each object, as Docker's client does. `swarm import` uses this, and so does `stack deploy` if the
 // daemon is a Docker Engine or the cluster has no releases.
 
-import type { ServiceJson } from '../../../api/docker-json.ts'
-import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
+import type { PlannedAction, StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'

@@ -1,7 +1,7 @@
 // The flag --build of `stack deploy` and `stack plan`. The code of src/cli/images/ is loaded only with the flag.
 
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
-import type { WantedService } from '../../../api/stack-plan.ts'
+import type { WantedService } from '../../../api/stacks/stack-plan.ts'
 import type { Context } from '../../command.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import type { ApiClient } from '../../docker/client.ts'

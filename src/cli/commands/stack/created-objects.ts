@@ -2,7 +2,7 @@
 // is refused.
 
 import type { SecretSpec } from '../../../api/spec.ts'
-import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import type { PlannedAction, StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { payloadLabels } from '../../../planner/plan-stack.ts'

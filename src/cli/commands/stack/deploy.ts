@@ -1,11 +1,11 @@
 // `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
 // leader applies. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
 
-import type { InfoJson, NetworkJson } from '../../../api/docker-json.ts'
-import { withImageVolumesOf } from '../../../api/left-project-volumes.ts'
-import { NODE_LOCAL_DRIVERS } from '../../../api/node-local-network.ts'
-import { isRunService } from '../../../api/run-service.ts'
-import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stack-plan.ts'
+import { NODE_LOCAL_DRIVERS } from '../../../api/networks/node-local-network.ts'
+import { withImageVolumesOf } from '../../../api/projects/left-project-volumes.ts'
+import { isRunService } from '../../../api/projects/run-service.ts'
+import type { InfoJson, NetworkJson } from '../../../api/responses/docker-json.ts'
+import { CHANGES_EXIT_CODE, type StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
 import { releaseSetting } from '../../compose/compose-keys.ts'

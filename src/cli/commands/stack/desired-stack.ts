@@ -2,13 +2,18 @@
 // secrets and configs.
 
 import { createHash } from 'node:crypto'
-import type { ServiceJson } from '../../../api/docker-json.ts'
-import { externalHost } from '../../../api/external-host.ts'
 import { PRE_START_LABEL, type PreStartJson, preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { namesInLabels } from '../../../api/http/route-uses.ts'
-import { hasCredentials } from '../../../api/registry-login.ts'
+import { hasCredentials } from '../../../api/images/registry-login.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_IMAGE_LABEL, type WantedPayload, type WantedService, type WantedStack } from '../../../api/stack-plan.ts'
+import {
+  STACK_IMAGE_LABEL,
+  type WantedPayload,
+  type WantedService,
+  type WantedStack,
+} from '../../../api/stacks/stack-plan.ts'
 import { registryOfImage } from '../../../api/validation/image-reference.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
 import type { Context } from '../../command.ts'

@@ -1,13 +1,13 @@
 // Removes settings that give containers access to their node, such as host devices, if the cluster does not allow these
 // settings. `docker stack deploy` always ignores them.
 
-import { allowsHostAccess } from '../../../api/cluster-settings.ts'
-import { powerfulLabel } from '../../../api/container-labels.ts'
-import type { ServiceJson } from '../../../api/docker-json.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
+import { powerfulLabel } from '../../../api/services/container-labels.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
+import { allowsHostAccess } from '../../../api/settings/cluster-settings.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import type { Labels, SwarmSpec } from '../../../api/spec.ts'
-import type { WantedService } from '../../../api/stack-plan.ts'
+import type { WantedService } from '../../../api/stacks/stack-plan.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 

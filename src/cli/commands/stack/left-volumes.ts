@@ -1,7 +1,7 @@
 // Says which volumes of `up` a `stack deploy` would replace with other data.
 
-import { leftByCreation, leftByUpdate } from '../../../api/left-project-volumes.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import { leftByCreation, leftByUpdate } from '../../../api/projects/left-project-volumes.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'

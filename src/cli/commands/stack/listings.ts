@@ -1,7 +1,7 @@
 // The tables of `stack ls`, `stack ps` and `stack services`.
 
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'

@@ -2,8 +2,8 @@
 // Engine cannot make plans. In this case swarmctl reads the cluster's objects and makes the plan itself, with the same
 // code.
 
-import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
-import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
+import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stacks/stack-plan.ts'
 import { type CurrentPayload, planStack } from '../../../planner/plan-stack.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { displayImage, withDefaultTag } from '../../docker/reference.ts'

@@ -1,10 +1,10 @@
-// Reads a mounted file or folder of a project into a pack (api/file-pack.ts).
+// Reads a mounted file or folder of a project into a pack (api/stacks/file-pack.ts).
 
 import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
-import { encodePack, MODE_BITS, type PackEntry } from '../../../api/file-pack.ts'
 import { LIMITS } from '../../../api/limits.ts'
+import { encodePack, MODE_BITS, type PackEntry } from '../../../api/stacks/file-pack.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { containerMode, isInFolder, slashed } from '../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'

@@ -4,8 +4,8 @@
 
 import { LIMITS } from '../../../api/limits.ts'
 import type { SecretSpec } from '../../../api/spec.ts'
-import { isRecord } from '../../../api/spec-equality.ts'
-import type { BaseObject, PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import { isRecord } from '../../../api/specs/spec-equality.ts'
+import type { BaseObject, PlannedAction, StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { writeInPlace } from '../../../lib/files/durable-file.ts'
 import { readFileWithin } from '../../../lib/files/read-file.ts'

@@ -1,8 +1,8 @@
 // Prints a plan: one line for each object, with its changes below.
 
 import { SERVICE } from '../../../api/settings/services.ts'
-import type { FieldChange } from '../../../api/spec-diff.ts'
-import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import type { FieldChange } from '../../../api/specs/spec-diff.ts'
+import type { PlannedAction, StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 

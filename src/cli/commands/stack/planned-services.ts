@@ -1,8 +1,8 @@
 // Builds the final spec of each service in a plan: adds the values kept from the current spec, and the ids of secrets and configs.
 
-import type { SecretJson } from '../../../api/docker-json.ts'
+import type { SecretJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { PlannedAction, StackPlan } from '../../../api/stack-plan.ts'
+import type { PlannedAction, StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { withKept, withReferences } from '../../../planner/plan-stack.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'

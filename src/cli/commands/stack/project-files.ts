@@ -1,11 +1,11 @@
-// Turns the mounted files and folders of a project into secrets of its stack (api/project-files.ts).
+// Turns the mounted files and folders of a project into secrets of its stack (api/stacks/project-files.ts).
 
 import { createHash } from 'node:crypto'
 import { basename, relative } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
-import { PART_BYTES, PROJECT_PATH_LABEL, packedTargetText } from '../../../api/project-files.ts'
 import type { SecretReference, SecretSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { PART_BYTES, PROJECT_PATH_LABEL, packedTargetText } from '../../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { slashed } from '../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { CliError } from '../../line/cli-error.ts'

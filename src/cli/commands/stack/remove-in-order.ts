@@ -1,9 +1,9 @@
 // Removes a project's services as Compose stops them: a service stays until the tasks of those that depend on it have ended, so that they
 // can finish their work with it. Services that do not wait for each other stop side by side.
 
-import { dependenciesOf } from '../../../api/depends-on.ts'
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
-import { networkOwnerName } from '../../../api/service-labels.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
 import { strongComponents } from '../../../lib/collections/strong-components.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -1,8 +1,8 @@
 // `stack rm` removes services, secrets, configs and networks. Without --detach it waits until all tasks have ended, so
 // that the same stack can be deployed again at once.
 
-import type { SecretJson } from '../../../api/docker-json.ts'
-import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stack-plan.ts'
+import type { SecretJson } from '../../../api/responses/docker-json.ts'
+import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stacks/stack-plan.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'

@@ -1,12 +1,12 @@
 // A service that is renamed in its file stays until it is removed, so two programs would write to the same data. Pure.
 
-import { commonBindSources } from '../../../api/bind-sources.ts'
-import { writtenVolumes } from '../../../api/data-mounts.ts'
 import { BASE_IMAGES } from '../../../api/database/guess.ts'
 import { databaseRole } from '../../../api/database/role.ts'
-import { dependenciesOf } from '../../../api/depends-on.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
+import { commonBindSources } from '../../../api/mounts/bind-sources.ts'
+import { writtenVolumes } from '../../../api/mounts/data-mounts.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
 import { repositoryOfImage } from '../../../api/validation/image-reference.ts'
 import { PROGRAM } from '../../line/program.ts'
 

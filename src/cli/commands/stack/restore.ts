@@ -2,13 +2,13 @@
 // unchanged.
 
 import type { JobJson } from '../../../api/cron/json.ts'
-import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { ObjectsByKind } from '../../../api/objects.ts'
 import type { ReleasedService } from '../../../api/releases/json.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { NetworkSpec, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'

@@ -3,7 +3,7 @@
 
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { faultOf, kindOf, meantNames, type RouteUse, usesOf } from '../../../api/http/route-uses.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { DesiredStack } from './desired-stack.ts'
 

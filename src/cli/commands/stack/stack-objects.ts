@@ -1,7 +1,7 @@
 // Finds the objects of a stack by the label that names their stack, and removes such objects.
 
-import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/docker-json.ts'
-import { ANY_STACK, STACK_LABEL } from '../../../api/stack-plan.ts'
+import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
+import { ANY_STACK, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'

@@ -9,9 +9,9 @@ import {
   ServiceWatch,
   type Stage,
 } from '../../../api/convergence/service-watch.ts'
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { ANY_STACK } from '../../../api/stack-plan.ts'
+import { ANY_STACK } from '../../../api/stacks/stack-plan.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'

@@ -1,9 +1,9 @@
 // `swarmctl swarm backup` writes the state of the cluster to an encrypted file, or shows the contents of such a file.
 
 import { once } from 'node:events'
-import type { Backup } from '../../../api/backup-archive.ts'
+import type { Backup } from '../../../api/kinds/backup-archive.ts'
 import { KINDS } from '../../../api/kinds/kinds.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { newAgeKey, openAgeFile, sealWithPassphrase } from '../../../lib/crypto/age-file.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { syncOutput, writeFileDurably } from '../../../lib/files/durable-file.ts'

@@ -1,8 +1,8 @@
 // `swarmctl swarm ca` shows the root certificate, or replaces it and waits until every node has the new one.
 
 import { createHash } from 'node:crypto'
-import type { NodeJson, SwarmJson } from '../../../api/docker-json.ts'
-import type { AccessJson } from '../../../api/remote-access.ts'
+import type { AccessJson } from '../../../api/rbac/remote-access.ts'
+import type { NodeJson, SwarmJson } from '../../../api/responses/docker-json.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'

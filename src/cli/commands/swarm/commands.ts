@@ -1,8 +1,8 @@
 // The commands of `swarmctl swarm`.
 
-import { cleanUpOf } from '../../../api/cluster-settings.ts'
-import type { InfoJson, NodeJson, SwarmJson } from '../../../api/docker-json.ts'
+import type { InfoJson, NodeJson, SwarmJson } from '../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
+import { cleanUpOf } from '../../../api/settings/cluster-settings.ts'
 import { PROXY } from '../../../api/settings/proxy.ts'
 import type { SwarmSpec } from '../../../api/spec.ts'
 import type { Command, Context } from '../../command.ts'

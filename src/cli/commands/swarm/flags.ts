@@ -1,7 +1,7 @@
 // The flags of `swarm init`, `update` and `ca`, and the functions that apply them to the cluster's spec.
 
 import { isIP } from 'node:net'
-import type { SwarmJson } from '../../../api/docker-json.ts'
+import type { SwarmJson } from '../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import type { ExternalCa, SwarmSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // After `swarm update` has named another image for the proxy: says what that may change, and follows the update and its rollback.
 
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import { knownChanges } from '../../../api/http/caddy-versions.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { PROXY_SERVICE } from '../../../api/routes/route.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

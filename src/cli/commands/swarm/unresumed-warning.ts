@@ -1,7 +1,7 @@
 // Names the services that the label `io.swarmctl.resume` does not cover, when a command sets it.
 
-import type { UnresumedJson } from '../../../api/restart-exclusions.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
+import type { UnresumedJson } from '../../../api/tasks/restart-exclusions.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'

@@ -1,8 +1,8 @@
 // Says where clients reach a stack: at its HTTP routes and its published ports.
 
-import type { InfoJson, NodeJson, ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
-import { addressesOfOpenPort } from '../../../api/publish-addresses.ts'
+import { addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
+import type { InfoJson, NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import type { PortConfig } from '../../../api/spec.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { ApiClient } from '../../docker/client.ts'

@@ -4,16 +4,21 @@
 
 import { resolve } from 'node:path/posix'
 import { databaseLabel, databaseRole, unmountedDirectory } from '../../../api/database/role.ts'
-import { dependenciesOf } from '../../../api/depends-on.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
-import { imageVolumeMount, imageVolumePaths, unmountedVolumes, withImageVolumes } from '../../../api/image-volumes.ts'
+import {
+  imageVolumeMount,
+  imageVolumePaths,
+  unmountedVolumes,
+  withImageVolumes,
+} from '../../../api/mounts/image-volumes.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
-import { IMAGE_VOLUME_LABEL } from '../../../api/project-files.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { VOLUME } from '../../../api/settings/volumes.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
-import { specsEqual } from '../../../api/spec-equality.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import { specsEqual } from '../../../api/specs/spec-equality.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
+import { IMAGE_VOLUME_LABEL } from '../../../api/stacks/project-files.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { allowsAnyWriters } from '../../../api/volumes/labels.ts'
 import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-names.ts'
@@ -63,7 +68,7 @@ export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known:
   const { ImageVolumes: ofImages, Actions } = plan
   if (!ofImages) return desired
   const next = withSpecs(desired, (spec) => {
-    // A node rejects an image that lacks a listed `VOLUME` (api/moved-image-volumes.ts), so a volume that may be left must not be listed.
+    // A node rejects an image that lacks a listed `VOLUME` (api/mounts/moved-image-volumes.ts), so a volume that may be left must not be listed.
     const isLeft = (path: string): boolean => known.leaving.includes(volumeAt(known.stack, spec, path))
     const declared = hasUnclaimedData(spec, plan, known) ? undefined : pathsOf(ofImages, spec)
     const paths = (declared ?? guessedPaths(spec, plan, known)).filter((path) => !isLeft(path))

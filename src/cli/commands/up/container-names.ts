@@ -1,13 +1,13 @@
 // Stores a `container_name` that the aliases do not tell in a label, which replaces no task, and tells the user of a move where those
 // names work now. Pure.
 
-import { containerNameOf } from '../../../api/container-names.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
+import { containerNameOf } from '../../../api/projects/container-names.ts'
 import { CONTAINER_NAME_LABEL } from '../../../api/settings/written.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'

@@ -1,8 +1,8 @@
 // Says where a program listens, if that is not where its published ports and routes lead. It may just be slow, so this is only a warning.
 
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
-import { closedPorts, portsText, targetPorts } from '../../../api/listening.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { closedPorts, portsText, targetPorts } from '../../../api/tasks/listening.ts'
 
 /** In some services only the active replica listens, so a port must be closed in all. */
 export function deadAddressWarnings(

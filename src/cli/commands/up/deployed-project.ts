@@ -1,9 +1,9 @@
 // Reads what the cluster has of a project. Volumes outlive `down`, so they are asked for apart from the services.
 
 import { resolve } from 'node:path/posix'
-import type { ServiceJson } from '../../../api/docker-json.ts'
-import { packedMounts } from '../../../api/project-files.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'

@@ -1,8 +1,8 @@
 // Warns about services that have exited with 0 and stay down. The cluster treats them as one-shot work, which may be wrong. Pure.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import { dependenciesOf } from '../../../api/depends-on.ts'
-import type { ServiceJson, TaskJson } from '../../../api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 export function endedWarnings(

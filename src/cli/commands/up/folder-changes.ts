@@ -3,7 +3,7 @@
 
 import { closeSync, openSync, readSync } from 'node:fs'
 import { LIMITS } from '../../../api/limits.ts'
-import { FILLED_FROM_LABEL } from '../../../api/project-files.ts'
+import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import type { ComparedFilesJson, CompareFilesRequest, VolumeJson } from '../../../api/volumes/json.ts'
 import { fileDigest } from '../../../lib/files/file-digest.ts'
 import { printable } from '../../../lib/text/escape-units.ts'

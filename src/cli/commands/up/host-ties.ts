@@ -1,9 +1,9 @@
 // Finds the host resources that tie a service to the machine that it runs on. Pure.
 
-import { isSystemPath } from '../../../api/bind-sources.ts'
-import { containerLabel } from '../../../api/container-labels.ts'
-import { networkOwnerName } from '../../../api/service-labels.ts'
-import { isSocketMount } from '../../../api/socket-checks.ts'
+import { isSystemPath } from '../../../api/mounts/bind-sources.ts'
+import { isSocketMount } from '../../../api/mounts/socket-checks.ts'
+import { containerLabel } from '../../../api/services/container-labels.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 
 export interface HostTie {

@@ -1,7 +1,7 @@
 // Reads a project's Compose containers and volumes from the nodes, and from this machine's engine, which need not be a node.
 
-import { validKey } from '../../../api/compose-key.ts'
-import type { NodeJson } from '../../../api/docker-json.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'

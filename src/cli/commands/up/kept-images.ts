@@ -3,13 +3,13 @@
 // after `down SERVICE` keeps its image even without data, because it may convert that of another service. But it follows
 // the services with the same tag that have changed meanwhile.
 
-import { externalHost } from '../../../api/external-host.ts'
 import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isImageId } from '../../../api/images/image-id.ts'
 import type { ReleaseJson } from '../../../api/releases/json.ts'
-import { pullPolicy } from '../../../api/service-labels.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
+import { pullPolicy } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'

@@ -3,6 +3,7 @@
 
 import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path/posix'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import {
   dismissingCommand,
   type LeftData,
@@ -10,9 +11,8 @@ import {
   leftDataSummary,
   takingAdvice,
   takingCommand,
-} from '../../../api/left-data.ts'
+} from '../../../api/projects/left-data.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'

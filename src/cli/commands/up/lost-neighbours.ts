@@ -1,6 +1,6 @@
 // Finds the containers that share a network with a service under Compose, and no longer do when the service is in the cluster.
 
-import { isSocketMount } from '../../../api/socket-checks.ts'
+import { isSocketMount } from '../../../api/mounts/socket-checks.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'

@@ -3,7 +3,7 @@
 
 import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, posix, relative, resolve } from 'node:path'
-import { isVolumeName } from '../../../api/data-mounts.ts'
+import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { fileVolume, folderVolume } from '../../../api/volumes/project-names.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // Shows what each mounted path of a project counts as, why, and where its data is.
 
 import { resolve } from 'node:path/posix'
-import { packedMounts } from '../../../api/project-files.ts'
+import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'

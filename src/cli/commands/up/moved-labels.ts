@@ -1,16 +1,16 @@
 // Gives services the labels for `expose`, and for the node and the host names that they had under Compose. None replaces a task. Only a plan
 // shows whether the cluster supports these labels, so the first plan uses the deployed values. Pure.
 
-import { exposedKeys } from '../../../api/exposed-keys.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
-import { formerHostnamesText } from '../../../api/former-hostnames.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
-import { mayKeepHostname } from '../../../api/may-keep-hostname.ts'
+import { exposedKeys } from '../../../api/networks/exposed-keys.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
-import { formerNodeName, networkOwnerName } from '../../../api/service-labels.ts'
+import { mayKeepHostname } from '../../../api/projects/may-keep-hostname.ts'
+import { formerNodeName, networkOwnerName } from '../../../api/services/service-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import { formerHostnamesText } from '../../../api/stacks/former-hostnames.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import type { ComposeModel } from '../../compose/model.ts'

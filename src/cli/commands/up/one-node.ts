@@ -1,9 +1,9 @@
 // Keeps a project on one node, for programs that count on that. Pure.
 
-import type { NodeJson } from '../../../api/docker-json.ts'
-import { PROJECT_NODE_LABEL } from '../../../api/project-files.ts'
-import { isSocketMount } from '../../../api/socket-checks.ts'
+import { isSocketMount } from '../../../api/mounts/socket-checks.ts'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'

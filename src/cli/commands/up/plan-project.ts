@@ -1,7 +1,7 @@
 // Loads a project as Compose does, builds its images, and plans its release. Nothing changes in the cluster.
 
-import type { InfoJson, NodeJson } from '../../../api/docker-json.ts'
-import { isRunService } from '../../../api/run-service.ts'
+import { isRunService } from '../../../api/projects/run-service.ts'
+import type { InfoJson, NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { firstVolumeName } from '../../../api/volumes/project-names.ts'

@@ -1,7 +1,7 @@
 // Says where a project's published ports behave in a way that the owner of a host may not expect.
 
-import type { NodeJson, ServiceJson } from '../../../api/docker-json.ts'
-import { addressesOfOpenPort } from '../../../api/publish-addresses.ts'
+import { addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
+import type { NodeJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 
 const NAMED_MAX = 5

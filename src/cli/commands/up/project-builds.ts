@@ -2,7 +2,7 @@
 
 import { builtImageName, builtRepository, parseBuiltImage } from '../../../api/images/built-image.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_IMAGE_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { isExternal } from '../../compose/is-external.ts'
 import type { ComposeModel, ServiceModel } from '../../compose/model.ts'

@@ -1,6 +1,6 @@
 // Gives a project's networks, names and ports on a cluster the meaning that they have on one host.
 
-import { ENCRYPTED_OPTION, MTU_OPTION, VXLAN_IDS_OPTION } from '../../../api/object-checks.ts'
+import { ENCRYPTED_OPTION, MTU_OPTION, VXLAN_IDS_OPTION } from '../../../api/validation/object-checks.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { networksOf } from '../../compose/convert-objects.ts'

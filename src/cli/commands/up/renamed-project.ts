@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import { basename, relative, resolve } from 'node:path'
-import { FILLED_FROM_LABEL } from '../../../api/project-files.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { type FoundProject, normalized } from './find-project.ts'

@@ -1,7 +1,7 @@
 // Finds the services of a project that a command is about. Pure.
 
-import { validKey } from '../../../api/compose-key.ts'
 import { isStandInName } from '../../../api/hooks/step-job.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
 import type { ComposeModel } from '../../compose/model.ts'

@@ -1,7 +1,7 @@
 // Renames the services whose names the cluster cannot take. `STACK_SERVICE` must be one DNS label; Compose has no such rule. The old name
 // becomes an alias, so programs notice nothing.
 
-import { validKey } from '../../../api/compose-key.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { networksOf } from '../../compose/convert-objects.ts'
 import { compact } from '../../compose/fields.ts'

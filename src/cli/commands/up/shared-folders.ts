@@ -3,9 +3,9 @@
 
 import { realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, posix } from 'node:path'
-import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
+import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { folderVolume } from '../../../api/volumes/project-names.ts'
 import { isInFolder, pathBelow } from '../../../lib/files/local-path.ts'

@@ -1,7 +1,7 @@
 // Refuses a mount of a part of a volume if the engine that would get it cannot mount one. The release would stop the old task and fail.
 
-import type { NodeJson } from '../../../api/docker-json.ts'
-import { SUBPATH_ENGINE } from '../../../api/project-files.ts'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
+import { SUBPATH_ENGINE } from '../../../api/stacks/project-files.ts'
 import { firstVolumeName } from '../../../api/volumes/project-names.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { ApiClient } from '../../docker/client.ts'

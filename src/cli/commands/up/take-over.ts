@@ -1,8 +1,8 @@
 // Turns the origins of a project's volumes into lines of the plan, refusals, and data to copy.
 
-import { listedReference } from '../../../api/references.ts'
 import type { PathContentsJson } from '../../../api/volumes/json.ts'
 import { isAnonymousName } from '../../../api/volumes/project-names.ts'
+import { listedReference } from '../../../api/volumes/references.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { printable } from '../../../lib/text/escape-units.ts'

@@ -1,10 +1,10 @@
 // `swarmctl up`: brings a planned project's data and images to the cluster, and hands it to the deployment of `stack deploy`.
 
 import { Writable } from 'node:stream'
-import type { TaskJson } from '../../../api/docker-json.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
-import { PROJECT_PATH_LABEL } from '../../../api/project-files.ts'
+import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { PROJECT_PATH_LABEL } from '../../../api/stacks/project-files.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { orUndefined } from '../../docker/client.ts'

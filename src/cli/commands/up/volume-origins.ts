@@ -1,9 +1,9 @@
 // Decides where the named and anonymous volumes of a project's new services get their data. Pure.
 
 import { resolve } from 'node:path/posix'
-import { storageOf } from '../../../api/data-mounts.ts'
+import { storageOf } from '../../../api/mounts/data-mounts.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-names.ts'
 import { parseTime } from '../../../lib/time/clock.ts'

@@ -2,7 +2,7 @@
 
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { StackPlan } from '../../../api/stack-plan.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import type { DesiredStack } from '../stack/desired-stack.ts'
 
 /** IPsec's port. Below it are DNS, DHCP and HTTP/3, whose servers often have NET_ADMIN too. */

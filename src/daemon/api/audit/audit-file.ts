@@ -3,7 +3,7 @@
 
 import { mkdir, open, readFile, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { type AuditLine, type IdentifiedRecord, lineOf } from '../../../api/audit.ts'
+import { type AuditLine, type IdentifiedRecord, lineOf } from '../../../api/cluster/audit.ts'
 import type { Audit, Cluster } from '../../../api/objects.ts'
 import { Mutex } from '../../../lib/async/mutex.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'

@@ -1,7 +1,7 @@
 // Limits the number of audit records for refusals, failures and reads, because a client can cause any number of them. Within a period, the
 // first record of each kind is stored at once. Repetitions are only counted, and become one record when the period ends.
 
-import { type AuditRecord, isRead, UNKNOWN_USER } from '../../../api/audit.ts'
+import { type AuditRecord, isRead, UNKNOWN_USER } from '../../../api/cluster/audit.ts'
 
 export const FOLD_MS = 60_000
 /** Maximum number of distinct refusals and failures of one user in a period. Any further ones are counted in a single record. */

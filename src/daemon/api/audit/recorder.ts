@@ -3,7 +3,7 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
-import { type AuditRecord, type IdentifiedRecord, storedRecord, UNKNOWN_USER } from '../../../api/audit.ts'
+import { type AuditRecord, type IdentifiedRecord, storedRecord, UNKNOWN_USER } from '../../../api/cluster/audit.ts'
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'

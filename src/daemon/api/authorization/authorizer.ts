@@ -1,7 +1,7 @@
 // The API's only entry point. All requests pass here, also upgraded and hijacked ones, whether a route, an engine or another node answers.
 
-import { httpStatus } from '../../../api/error-status.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
+import { httpStatus } from '../../../api/responses/error-status.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { Clock } from '../../../lib/time/clock.ts'

@@ -1,7 +1,7 @@
 // Decides which requests the audit log records, and which parts of a request a record may contain.
 
-import type { AuditedObject } from '../../../api/audit.ts'
-import { isRecord } from '../../../api/spec-equality.ts'
+import type { AuditedObject } from '../../../api/cluster/audit.ts'
+import { isRecord } from '../../../api/specs/spec-equality.ts'
 import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
 
 /** The query parameters that an audit record may contain. Others may hold secrets, such as `buildargs` or a URL with a password. */

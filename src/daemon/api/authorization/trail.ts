@@ -3,8 +3,8 @@
 // rights.
 
 import type { IncomingMessage } from 'node:http'
-import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/audit.ts'
-import { httpStatus } from '../../../api/error-status.ts'
+import { type AuditedObject, type AuditRecord, storedRecord } from '../../../api/cluster/audit.ts'
+import { httpStatus } from '../../../api/responses/error-status.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import type { Random } from '../../../lib/random.ts'

@@ -1,6 +1,6 @@
 // Lists and inspects the engine's containers. Their networks are shown with the names and ids that they have in the cluster.
 
-import { SECRET_VARIABLES_LABEL } from '../../../api/secret-variables.ts'
+import { SECRET_VARIABLES_LABEL } from '../../../api/specs/secret-variables.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { SecretMask } from '../../../lib/text/secret-mask.ts'
 import { filterText, parseFilters } from '../../../manager/control/filters.ts'

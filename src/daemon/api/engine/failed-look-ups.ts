@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isOnlyLocal } from '../../../api/images/deployed-digest.ts'
-import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
+import { LOGIN_HEADER, paddedLogin } from '../../../api/images/registry-login.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { unlessRefused } from '../../../worker/docker/docker-over.ts'

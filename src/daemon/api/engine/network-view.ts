@@ -1,7 +1,7 @@
 // Rewrites the engine's containers, networks and events as Docker would show them in a swarm: cluster networks get their cluster id and
 // driver, and internal networks and swarmd's own settings are left out.
 
-import { addressesHere } from '../../../api/publish-addresses.ts'
+import { addressesHere } from '../../../api/networks/publish-addresses.ts'
 import { parseAddress } from '../../../lib/ip/cidr.ts'
 import { EGRESS_LINK_PREFIX, LINK_NAME_KEY } from '../../../overlay/driver/link-name.ts'
 import { DNS_ADDRESS } from '../../../overlay/records/data-plane-config.ts'

@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
-import { LOGIN_HEADER, paddedLogin } from '../../../api/registry-login.ts'
+import { LOGIN_HEADER, paddedLogin } from '../../../api/images/registry-login.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { readBody } from '../http/call.ts'
 import { endToEndHeaders } from '../http/passed-headers.ts'

@@ -2,10 +2,10 @@
 
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { httpStatus } from '../../../api/error-status.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
+import { httpStatus } from '../../../api/responses/error-status.ts'
 import { type Decoder, decodeBody } from '../../../api/validation/decode.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'

@@ -1,7 +1,7 @@
 // Forwards a follower's request to the leader over mutual TLS, and the response to the client.
 
 import type { IncomingMessage } from 'node:http'
-import type { ManagerAddress } from '../../../api/manager-address.ts'
+import type { ManagerAddress } from '../../../api/networks/manager-address.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { findOptional } from '../../../manager/store/lookup.ts'

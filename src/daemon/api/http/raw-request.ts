@@ -3,7 +3,7 @@
 
 import { type IncomingMessage, STATUS_CODES } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { httpStatus } from '../../../api/error-status.ts'
+import { httpStatus } from '../../../api/responses/error-status.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { shortMessage } from '../../../lib/text/short-message.ts'

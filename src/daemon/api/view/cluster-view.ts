@@ -5,8 +5,8 @@
 // or by connecting to cluster.sock beside swarmd's own socket. All other clients see only this machine's containers, as with Docker.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { standsForText } from '../../../api/external-host.ts'
 import { type Task, taskName } from '../../../api/objects.ts'
+import { standsForText } from '../../../api/services/external-host.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { RecentMap } from '../../../lib/collections/recent-map.ts'

@@ -1,13 +1,13 @@
 // Finds the service that a name of Compose's containers means: a project's `container_name`, or PROJECT-SERVICE-N. Pure.
 
-import { validKey } from '../../../api/compose-key.ts'
-import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/container-names.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
-import { isRunService } from '../../../api/run-service.ts'
+import { validKey } from '../../../api/projects/compose-key.ts'
+import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/projects/container-names.ts'
+import { isRunService } from '../../../api/projects/run-service.ts'
 import { CONTAINER_NAME_LABEL } from '../../../api/settings/written.ts'
 import type { Labels } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import type { StoreView } from '../../../manager/store/types.ts'

@@ -2,7 +2,7 @@
 
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
 import { type Rights, sees } from '../../../api/rbac/rights.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 
 /**
  * A snapshot belongs to the stack that used its volume at that time, whoever has the volume's name now. If another stack had created the

@@ -1,9 +1,9 @@
 // Creates, mutes, tests and removes notification channels.
 
-import { type ChannelSpecJson, settingsFromJson } from '../../../api/channel-json.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Channel } from '../../../api/objects.ts'
+import { type ChannelSpecJson, settingsFromJson } from '../../../api/responses/channel-json.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'

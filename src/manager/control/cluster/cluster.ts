@@ -1,11 +1,11 @@
 // The cluster's settings and join tokens, and the checks before a manager leaves.
 
-import { settingsAndAccesses } from '../../../api/cluster-settings.ts'
-import { swarmSpecWithDefaults } from '../../../api/defaults.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Cluster, RootCa } from '../../../api/objects.ts'
-import { withoutNewAccesses } from '../../../api/remote-access.ts'
+import { withoutNewAccesses } from '../../../api/rbac/remote-access.ts'
+import { settingsAndAccesses } from '../../../api/settings/cluster-settings.ts'
 import type { SwarmSpec } from '../../../api/spec.ts'
+import { swarmSpecWithDefaults } from '../../../api/validation/defaults.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { requireMovableRanges } from '../../addresses/node-range-choice.ts'
 import { changedRootCa } from '../../ca/ca-config.ts'

@@ -1,7 +1,7 @@
 // Says what a drain still waits for: the tasks that have not left the node, and the volumes that have not moved. Pure.
 
 import type { Node, Task } from '../../../api/objects.ts'
-import type { BlockerJson, DrainJson } from '../../../api/retirement.ts'
+import type { BlockerJson, DrainJson } from '../../../api/volumes/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { databaseFolder, unneededFolders } from '../../tasks/database-folder.ts'
 import { lacksDatabase } from '../../tasks/former-folders.ts'

@@ -1,10 +1,10 @@
 // Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
 
 import type { Node } from '../../../api/objects.ts'
-import { type BlockerJson, retirementRefusal } from '../../../api/retirement.ts'
 import type { NodeSpec } from '../../../api/spec.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../../api/validation/sizes.ts'
+import { type BlockerJson, retirementRefusal } from '../../../api/volumes/retirement.ts'
 import type { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ManagerObservation } from '../../render/render.ts'

@@ -2,7 +2,7 @@
 
 import { type Task, taskName } from '../../../api/objects.ts'
 import { isTerminal } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { ClusterEvent } from './events.ts'
 
 export function containerEvent(old: Task, next: Task, nowMs: number): ClusterEvent | undefined {

@@ -2,7 +2,7 @@
 
 import type { StoreObject } from '../../../api/objects.ts'
 import { type Rights, sees } from '../../../api/rbac/rights.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { redactedText } from '../../rbac/scoped-view.ts'
 import { redactedAcmeText, withoutValues } from '../../rbac/shown-texts.ts'
 import type { StoreView } from '../../store/types.ts'

@@ -1,19 +1,19 @@
 // `swarmctl network check`: which nodes test which connections, and what their answers mean. Pure.
 
 import { isIP } from 'node:net'
-import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/cluster-encryption.ts'
-import { ADDRESS_GONE, CONNTRACK_FULL, TUNNEL_DROPPED } from '../../../api/data-plane.ts'
-import type { ManagerAddress } from '../../../api/manager-address.ts'
+import { encryptedPortOf, sendsEncrypted, WIREGUARD_PORTS_TEXT } from '../../../api/networks/cluster-encryption.ts'
+import { ADDRESS_GONE, CONNTRACK_FULL, TUNNEL_DROPPED } from '../../../api/networks/data-plane.ts'
+import type { ManagerAddress } from '../../../api/networks/manager-address.ts'
 import type {
   NetworkCheckJson,
   NetworkProbeJson,
   ProbeAnswer,
   ProbeRequest,
   ProbeResult,
-} from '../../../api/network-check.ts'
-import { MTU_OPTION } from '../../../api/object-checks.ts'
+} from '../../../api/networks/network-check.ts'
 import { isEncrypted } from '../../../api/object-facts.ts'
 import type { Network, Node, Task } from '../../../api/objects.ts'
+import { MTU_OPTION } from '../../../api/validation/object-checks.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { usesWireguard } from '../../placement/filters.ts'
 import { find, nameOf } from '../../store/lookup.ts'

@@ -1,11 +1,11 @@
 // Cluster networks: create, remove if unused, list. The allocator chooses subnets and VXLAN ids.
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
-import { isNodeLocal } from '../../../api/node-local-network.ts'
-import { validateNetworkSpec } from '../../../api/object-checks.ts'
+import { isNodeLocal } from '../../../api/networks/node-local-network.ts'
 import type { Network } from '../../../api/objects.ts'
 import { labelWarnings } from '../../../api/settings/warnings.ts'
 import type { NetworkSpec } from '../../../api/spec.ts'
+import { validateNetworkSpec } from '../../../api/validation/object-checks.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { formatCidr, parseCidr } from '../../../lib/ip/cidr.ts'

@@ -1,12 +1,12 @@
 // Warns when a change leads a service's names to other data: out of the cluster, back into it, or to another host. The cluster copies no
 // data and restarts no client.
 
-import { dataMounts } from '../../../api/data-mounts.ts'
-import { externalHost } from '../../../api/external-host.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
-import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { revisionsIn } from '../../releases/history.ts'

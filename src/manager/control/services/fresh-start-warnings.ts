@@ -1,6 +1,6 @@
 // Warns when a new database server will not start on the folder of a removed one, although the user may expect that.
 
-import type { SlotSpec } from '../../../api/data-mounts.ts'
+import type { SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StoreView } from '../../store/types.ts'

@@ -1,8 +1,8 @@
 // `docker stack deploy` updates services one by one, and has no flag that could answer a refusal. So it gets a warning where
 // `swarmctl stack deploy` refuses to replace a volume of `up`.
 
-import { rollbackWarning } from '../../../api/external-rollback.ts'
-import { leftByUpdate } from '../../../api/left-project-volumes.ts'
+import { leftByUpdate } from '../../../api/projects/left-project-volumes.ts'
+import { rollbackWarning } from '../../../api/services/external-rollback.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { StoreView } from '../../store/types.ts'

@@ -2,8 +2,8 @@
 // `hostname: db`, the command `psql -h db` would not reach the server.
 
 import type { Service } from '../../../api/objects.ts'
-import { isRunService, isRunServiceOf } from '../../../api/run-service.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { isRunService, isRunServiceOf } from '../../../api/projects/run-service.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isRunning } from '../../tasks/slots.ts'
 

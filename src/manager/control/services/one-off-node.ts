@@ -1,10 +1,10 @@
 // Finds the node of a one-off command that has mounts of its own. The command must not run apart from any of its data, because it would
 // succeed without doing its work.
 
-import { bindSources, isSystemPath, overlaps } from '../../../api/bind-sources.ts'
-import { dataMounts, type SlotSpec } from '../../../api/data-mounts.ts'
+import { bindSources, isSystemPath, overlaps } from '../../../api/mounts/bind-sources.ts'
+import { dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { closedText } from '../../placement/bind-home-filter.ts'
 import { find } from '../../store/lookup.ts'

@@ -1,12 +1,12 @@
 // Creates the job of a one-off command, renews its lease and reports its state. The client removes the job like any other service.
 
-import { standsForText } from '../../../api/external-host.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
+import { ONE_OFF_LEASE_MS, type OneOff, type OneOffJson, type OneOffRequest } from '../../../api/jobs/one-off.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { exitText, withCause } from '../../../api/observe/task-cause.ts'
-import { ONE_OFF_LEASE_MS, type OneOff, type OneOffJson, type OneOffRequest } from '../../../api/one-off.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
+import { standsForText } from '../../../api/services/external-host.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'

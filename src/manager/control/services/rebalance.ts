@@ -1,14 +1,14 @@
 // Rebalancing through the API: plans, starts, shows and stops it.
 
-import { rebalanceSettings } from '../../../api/cluster-settings.ts'
 import type { Node, Service } from '../../../api/objects.ts'
 import type {
   RebalanceNodeJson,
   RebalancePlanJson,
   RebalanceRequestJson,
   RebalanceStatusJson,
-} from '../../../api/rebalance.ts'
+} from '../../../api/responses/rebalance.ts'
 import { MAX_REBALANCE_AT_ONCE } from '../../../api/settings/cluster.ts'
+import { rebalanceSettings } from '../../../api/settings/cluster-settings.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'

@@ -1,10 +1,10 @@
 // States in one line whether a service counts as a database, who has said so, and what follows from it.
 
 import { DATABASE_LABEL, type DatabaseRole, databaseLabel } from '../../../api/database/role.ts'
-import { externalHost } from '../../../api/external-host.ts'
+import { writtenData } from '../../../api/mounts/written-places.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { BINDS_LABEL, labelledToStay } from '../../../api/volumes/labels.ts'
-import { writtenData } from '../../../api/written-places.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { StoreView } from '../../store/types.ts'
 import { writtenPaths } from '../../tasks/bind-data.ts'

@@ -1,6 +1,6 @@
 // Warns when a single database server gets more replicas.
 
-import { emptyReplicasWarning } from '../../../api/empty-replicas-text.ts'
+import { emptyReplicasWarning } from '../../../api/database/empty-replicas-text.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'

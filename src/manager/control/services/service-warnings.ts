@@ -1,12 +1,12 @@
 // Warnings about valid service specs that may not do what the user expects.
 
-import { powerfulLabel } from '../../../api/container-labels.ts'
+import { addressesOfPort, isLoopback6, portName } from '../../../api/networks/publish-addresses.ts'
 import type { Node } from '../../../api/objects.ts'
-import { addressesOfPort, isLoopback6, portName } from '../../../api/publish-addresses.ts'
+import { powerfulLabel } from '../../../api/services/container-labels.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import type { HealthConfig, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'

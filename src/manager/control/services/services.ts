@@ -1,9 +1,9 @@
 // Creates, updates, rolls back, removes and lists services.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
+import { hasCredentials } from '../../../api/images/registry-login.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
-import { hasCredentials } from '../../../api/registry-login.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/time/clock.ts'

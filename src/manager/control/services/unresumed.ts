@@ -1,9 +1,9 @@
 // Names the services that no node would resume after a boot without a leader, so that users learn it before the power cut. It gives the
 // worker's rules the facts that the store has.
 
-import { resumesTasks } from '../../../api/cluster-settings.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service, Task } from '../../../api/objects.ts'
+import { resumesTasks } from '../../../api/settings/cluster-settings.ts'
 import {
   EXCLUSIONS,
   type Exclusion,
@@ -11,7 +11,7 @@ import {
   isHeldElsewhere,
   resumeExclusionOf,
   type UnresumedJson,
-} from '../../../api/restart-exclusions.ts'
+} from '../../../api/tasks/restart-exclusions.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { isLeftOut } from '../../dispatcher/unresumed-services.ts'
 import { newTask } from '../../orchestrator/new-task.ts'

@@ -1,9 +1,9 @@
 // Warns when a change of a service puts two of its tasks on one mount.
 
-import { isPerTask, writtenMounts } from '../../../api/data-mounts.ts'
+import { isPerTask, writtenMounts } from '../../../api/mounts/data-mounts.ts'
+import { writtenData } from '../../../api/mounts/written-places.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
-import { writtenData } from '../../../api/written-places.ts'
 import type { StoreView } from '../../store/types.ts'
 import { replicas } from '../../tasks/service-settings.ts'
 import { isSoleServer, mayShare } from '../../tasks/sole-server.ts'

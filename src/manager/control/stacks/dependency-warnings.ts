@@ -1,10 +1,10 @@
 // Says in a plan what becomes of a service whose dependency wants no task.
 
-import { dependenciesOf } from '../../../api/depends-on.ts'
-import { externalHost } from '../../../api/external-host.ts'
-import { networkOwnerName } from '../../../api/service-labels.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { StackPlan, WantedStack } from '../../../api/stack-plan.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
+import type { StackPlan, WantedStack } from '../../../api/stacks/stack-plan.ts'
 import { wantsNoTask } from '../../placement/dependencies.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'

@@ -1,10 +1,10 @@
 // Finds the nodes that can tell the `VOLUME`s of a service's image.
 
-import { imageVolumePaths } from '../../../api/image-volumes.ts'
+import { imageVolumePaths } from '../../../api/mounts/image-volumes.ts'
 import type { Node } from '../../../api/objects.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { isRunning } from '../../tasks/slots.ts'

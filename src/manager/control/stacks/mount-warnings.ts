@@ -1,12 +1,12 @@
 // Warns about mounts that mean something else on several nodes than on one host. Each warning names its remedy.
 
-import { type BindSource, commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
-import { writtenMounts } from '../../../api/data-mounts.ts'
-import { SCRATCH, unmountedVolumes } from '../../../api/image-volumes.ts'
+import { type BindSource, commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
+import { writtenMounts } from '../../../api/mounts/data-mounts.ts'
+import { SCRATCH, unmountedVolumes } from '../../../api/mounts/image-volumes.ts'
 import type { Node } from '../../../api/objects.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { BindSourceStates, Driver, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL, type StackPlan, type WantedStack } from '../../../api/stack-plan.ts'
+import { STACK_LABEL, type StackPlan, type WantedStack } from '../../../api/stacks/stack-plan.ts'
 import { copySettings, labelledToStay, VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -8,7 +8,7 @@ import {
   type StackPlan,
   type WantedPayload,
   type WantedStack,
-} from '../../../api/stack-plan.ts'
+} from '../../../api/stacks/stack-plan.ts'
 import { networkCreateDecoder } from '../../../api/validation/object-decoders.ts'
 import { payloadLabels, withKept, withReferences } from '../../../planner/plan-stack.ts'
 import type { StoreView } from '../../store/types.ts'

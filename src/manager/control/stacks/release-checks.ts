@@ -1,14 +1,14 @@
 // Validates all steps of a release before it is stored, so that a refused release changes nothing.
 
-import { type DataMount, dataMounts, writtenMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../../api/hooks/step-container.ts'
 import { LIMITS } from '../../../api/limits.ts'
+import { type DataMount, dataMounts, writtenMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Release, Service } from '../../../api/objects.ts'
 import type { DeployRequest } from '../../../api/releases/json.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { invalidArgument, managerRefusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { WRITERS_LABEL } from '../../../api/volumes/labels.ts'

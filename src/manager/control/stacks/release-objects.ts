@@ -2,15 +2,15 @@
 // deployment changes nothing. The objects are then written through the caller's proposer, like the caller's own requests.
 
 import { createHash } from 'node:crypto'
-import { httpStatus } from '../../../api/error-status.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleasedPayload, ReleasedService } from '../../../api/releases/json.ts'
 import type { CleanedObject } from '../../../api/releases/records.ts'
+import { httpStatus } from '../../../api/responses/error-status.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { specsEqual } from '../../../api/spec-equality.ts'
+import { specsEqual } from '../../../api/specs/spec-equality.ts'
 import { networkSpecOf } from '../../../api/validation/object-decoders.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'

@@ -1,7 +1,7 @@
 // Decides to which release `stack rollback` returns.
 
 import type { Release } from '../../../api/objects.ts'
-import { specsEqual } from '../../../api/spec-equality.ts'
+import { specsEqual } from '../../../api/specs/spec-equality.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { isSameVersion } from '../../rbac/update-of.ts'
 import { isInPlace, lastingRevisions, withoutRunReleases } from '../../releases/history.ts'

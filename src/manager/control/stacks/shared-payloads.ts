@@ -9,7 +9,7 @@ import {
   type StackPlan,
   type WantedService,
   type WantedStack,
-} from '../../../api/stack-plan.ts'
+} from '../../../api/stacks/stack-plan.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { versionNumber, withReferences } from '../../../planner/plan-stack.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'

@@ -1,11 +1,11 @@
 // Finds out before a deployment what the cluster would refuse halfway through it, so that a refused stack changes nothing.
 
-import { storedServiceSpec } from '../../../api/defaults.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import { validateNetworkSpec } from '../../../api/object-checks.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import type { PlannedAction, WantedStack } from '../../../api/stack-plan.ts'
+import type { PlannedAction, WantedStack } from '../../../api/stacks/stack-plan.ts'
+import { storedServiceSpec } from '../../../api/validation/defaults.ts'
 import { validateFileName } from '../../../api/validation/names.ts'
+import { validateNetworkSpec } from '../../../api/validation/object-checks.ts'
 import { networkCreateDecoder, networkSpecOf } from '../../../api/validation/object-decoders.ts'
 import { invalidArgument, withoutGrpcPrefix } from '../../../api/validation/refusal.ts'
 import { checkCount, validateLabelSize, validateServiceSize } from '../../../api/validation/sizes.ts'

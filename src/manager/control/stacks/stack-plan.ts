@@ -1,12 +1,12 @@
 // Plans the deployment of a stack: which of its objects exist already, and which services an update would restart.
 
 import { createHash } from 'node:crypto'
-import { sameContainerOptions } from '../../../api/container-labels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { databaseLabelProblem, serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
+import { socketRoleProblem } from '../../../api/mounts/socket-checks.ts'
 import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
+import { sameContainerOptions } from '../../../api/services/container-labels.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
-import { socketRoleProblem } from '../../../api/socket-checks.ts'
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
 import {
   ANY_STACK,
@@ -17,7 +17,7 @@ import {
   VERSION_OF_LABEL,
   type WantedStack,
   withSharers,
-} from '../../../api/stack-plan.ts'
+} from '../../../api/stacks/stack-plan.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import {
   type CurrentNetwork,

@@ -1,6 +1,6 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
-import { userName } from '../../../api/audit.ts'
+import { userName } from '../../../api/cluster/audit.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
@@ -9,7 +9,7 @@ import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
 import type { CleanedObject } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { isSameSpec } from '../../../api/spec-equality.ts'
+import { isSameSpec } from '../../../api/specs/spec-equality.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Asker } from '../../rbac/authorize-change.ts'

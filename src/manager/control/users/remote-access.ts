@@ -5,14 +5,14 @@ import type { Cluster } from '../../../api/objects.ts'
 import { hostOf, isApiAddress } from '../../../api/rbac/api-address.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import type { UserCertificate, UserRecord } from '../../../api/rbac/records.ts'
-import { ADMIN } from '../../../api/rbac/rights.ts'
-import { rightsJson } from '../../../api/rbac/user-json.ts'
 import {
   type AccessJson,
   type AccessRequestJson,
   type GrantedAccessJson,
   nameProblem,
-} from '../../../api/remote-access.ts'
+} from '../../../api/rbac/remote-access.ts'
+import { ADMIN } from '../../../api/rbac/rights.ts'
+import { rightsJson } from '../../../api/rbac/user-json.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'

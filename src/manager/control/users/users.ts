@@ -3,6 +3,7 @@
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
+import { nameProblem } from '../../../api/rbac/remote-access.ts'
 import { ACTIONS, type Action, hasRole, may, type Rights, sees } from '../../../api/rbac/rights.ts'
 import {
   rightsFromJson,
@@ -11,7 +12,6 @@ import {
   type UserSpecJson,
   type WhoamiJson,
 } from '../../../api/rbac/user-json.ts'
-import { nameProblem } from '../../../api/remote-access.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { parseTime } from '../../../lib/time/clock.ts'

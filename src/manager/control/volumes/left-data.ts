@@ -1,9 +1,9 @@
 // Notes on the record of a volume or folder that `up` has started a project without it, for the hint in `status`.
 
-import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
-import type { LeftDataJson } from '../../../api/left-data.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
+import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import type { LeftDataJson } from '../../../api/projects/left-data.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { find } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'

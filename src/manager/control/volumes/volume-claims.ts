@@ -1,8 +1,8 @@
 // Lets an import or a fill record which node has a slot's data, before the slot has a task and possibly before the node has joined.
 
-import { isVolumeName } from '../../../api/data-mounts.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
+import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'

@@ -1,8 +1,8 @@
 // Answers where the new volumes of a deployment are to be filled. Changes nothing but the records, which it refreshes first.
 
-import { commonBindSources, isSystemPath } from '../../../api/bind-sources.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
+import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { PathContentsJson, VolumeFillJson, VolumeFillsRequest } from '../../../api/volumes/json.ts'

@@ -1,9 +1,9 @@
 // Requests about volumes that the leader answers with the help of nodes: refreshing the volume records, `volume rm` and `volume prune`. A
 // volume is deleted only if the user has named it, or if a node has just reported another volume that contains all of its writes.
 
-import { dataMounts } from '../../../api/data-mounts.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import {
   type FoundCopies,
   type FoundVolume,

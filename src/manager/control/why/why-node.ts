@@ -1,12 +1,11 @@
 // `swarmctl why` for a node: why it gets no (more) tasks, what it lacks, which waiting tasks it cannot take, and which
 // tasks were last placed on it or left it.
 
-import { pressureText } from '../../../api/disk-pressure.ts'
-import { runsNothing } from '../../../api/engine-outage.ts'
-import { isSpared } from '../../../api/missing-node.ts'
+import { pressureText } from '../../../api/nodes/disk-pressure.ts'
 import { isAttachment } from '../../../api/object-facts.ts'
 import type { Node, Task } from '../../../api/objects.ts'
-import type { WhyEventJson, WhyJson } from '../../../api/why.ts'
+import { runsNothing } from '../../../api/observe/engine-outage.ts'
+import type { WhyEventJson, WhyJson } from '../../../api/observe/why.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { newestEvents, newestTasks, taskEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
@@ -17,6 +16,7 @@ import { memoryShortage } from '../../problems/node-faults.ts'
 import { pathProblems } from '../../problems/paths.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
+import { isSpared } from '../../tasks/missing-node.ts'
 import { awaitsNode, hasEnded, isRunning } from '../../tasks/slots.ts'
 import { strandedLines } from '../../volumes/advice/problems.ts'
 import { filtersWithVolumes } from '../../volumes/placement/volume-filter.ts'

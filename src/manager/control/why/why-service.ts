@@ -2,14 +2,14 @@
 // events.
 
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
-import { hasEarlyTraffic } from '../../../api/early-health.ts'
-import { externalHost } from '../../../api/external-host.ts'
-import { closedText, isClosed, listenWarning } from '../../../api/listening.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
 import { replacesError, type TaskWait, waitText } from '../../../api/observe/task-wait.ts'
-import type { WhyJson, WhyWaitJson } from '../../../api/why.ts'
+import type { WhyJson, WhyWaitJson } from '../../../api/observe/why.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
+import { hasEarlyTraffic } from '../../../api/tasks/early-health.ts'
+import { closedText, isClosed, listenWarning } from '../../../api/tasks/listening.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scheduleProblem, scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { closedPortLines } from '../../diagnosis/closed-ports.ts'

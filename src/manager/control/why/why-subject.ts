@@ -3,7 +3,7 @@
 
 import { isAttachment } from '../../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../../api/objects.ts'
-import type { WhyKind } from '../../../api/why.ts'
+import type { WhyKind } from '../../../api/observe/why.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { nameOf } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'

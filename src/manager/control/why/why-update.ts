@@ -2,11 +2,11 @@
 // same with and without an update, so `whyService` says that.
 
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
-import { rollbackWarning } from '../../../api/external-rollback.ts'
 import type { Service, Task, UpdateProgress } from '../../../api/objects.ts'
-import { progressDeadlineMs } from '../../../api/service-labels.ts'
+import type { WhyEventJson, WhyWaitJson } from '../../../api/observe/why.ts'
+import { rollbackWarning } from '../../../api/services/external-rollback.ts'
+import { progressDeadlineMs } from '../../../api/services/service-labels.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
-import type { WhyEventJson, WhyWaitJson } from '../../../api/why.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { errorOf, slotName } from '../../diagnosis/why-history.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'

@@ -1,8 +1,8 @@
 // `swarmctl why`: explains what the control loops decided and what they wait for. It reads only the store and calls the
 // loops' own pure functions, so any manager can answer, also about the decisions of earlier leaders.
 
-import { type AuditRecord, isRollback, shortPath } from '../../../api/audit.ts'
-import type { WhyEventJson, WhyJson } from '../../../api/why.ts'
+import { type AuditRecord, isRollback, shortPath } from '../../../api/cluster/audit.ts'
+import type { WhyEventJson, WhyJson } from '../../../api/observe/why.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { compareRecords } from '../../audit/surplus.ts'
 import { newestEvents, type WhyOptions } from '../../diagnosis/why-history.ts'

@@ -1,6 +1,6 @@
 // Checks a spec against a table with a rule for each field, so that a new field does not compile until it has a rule.
 
-import { isBlank } from '../../../api/spec-equality.ts'
+import { isBlank } from '../../../api/specs/spec-equality.ts'
 import type { Rule, Scope, Violation } from './violation.ts'
 
 /** The rule for a field that is harmless with any value, or that the enclosing object's check covers. */

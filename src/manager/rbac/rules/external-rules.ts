@@ -1,6 +1,6 @@
 // Rules for a service that stands for a host outside the cluster. The admin chooses the host, and what the proxy sends there.
 
-import { externalHost } from '../../../api/external-host.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { routeLabelsOf } from '../../http/route-labels-of.ts'

@@ -1,6 +1,6 @@
 // Rules for swarmd's own labels. The table of settings says which role may set each.
 
-import { powerfulLabel } from '../../../api/container-labels.ts'
+import { powerfulLabel } from '../../../api/services/container-labels.ts'
 import { CONTAINER_LABEL_PREFIX } from '../../../api/settings/containers.ts'
 import { meantSetting } from '../../../api/settings/meant-setting.ts'
 import { roleFor } from '../../../api/settings/needs.ts'

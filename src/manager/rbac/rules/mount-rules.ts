@@ -3,7 +3,7 @@
 import { namedVolumes } from '../../../api/kinds/groups.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import type { Driver, Labels, MountSpec, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'

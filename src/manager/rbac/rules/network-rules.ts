@@ -1,12 +1,12 @@
 // Which networks a deployer's service may join, which DNS names it may have on networks that it shares with other stacks, and which ports
 // it may publish.
 
-import { isNodeLocal } from '../../../api/node-local-network.ts'
+import { isNodeLocal } from '../../../api/networks/node-local-network.ts'
+import { addressesOfPort } from '../../../api/networks/publish-addresses.ts'
+import { staticAddresses } from '../../../api/networks/static-addresses.ts'
 import { ownPorts, specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
-import { addressesOfPort } from '../../../api/publish-addresses.ts'
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../../api/spec.ts'
-import { staticAddresses } from '../../../api/static-addresses.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { DYNAMIC_FIRST, DYNAMIC_LAST, portKeyOf } from '../../addresses/ports.ts'
 import { findOptional } from '../../store/lookup.ts'

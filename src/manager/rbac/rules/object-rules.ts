@@ -1,9 +1,9 @@
 // The networks, secrets and configs that a deployer may create.
 
-import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../api/object-checks.ts'
 import { PROXY } from '../../../api/settings/proxy.ts'
 import type { ConfigSpec, NetworkSpec, SecretSpec } from '../../../api/spec.ts'
-import { VERSION_OF_LABEL } from '../../../api/stack-plan.ts'
+import { VERSION_OF_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { ENCRYPTED_OPTION, MTU_OPTION } from '../../../api/validation/object-checks.ts'
 import { containsCidr, parseCidr } from '../../../lib/ip/cidr.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'

@@ -1,11 +1,11 @@
 // Rules for a deployer's route labels. Traefik's labels are checked even if the cluster ignores them, because a real Traefik may not.
 
-import { externalHost } from '../../../api/external-host.ts'
 import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { specsInUse } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
 import type { PeerName, Route, RouteStep } from '../../../api/routes/route.ts'
 import { orElse } from '../../../api/routes/route-values.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { traefikRoutes } from '../../../traefik/traefik-labels.ts'

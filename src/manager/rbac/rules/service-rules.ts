@@ -1,7 +1,6 @@
 // Finds everything in a service's spec that reaches beyond its stack. A deployer's containers must keep Docker's default confinement, and
 // may use only the secrets and configs of their own stack.
 
-import { dependenciesOf } from '../../../api/depends-on.ts'
 import { preStartSteps } from '../../../api/hooks/pre-start.ts'
 import { builtPrefix, mayNameBuiltImage } from '../../../api/images/built-image.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -14,7 +13,8 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { ownerOf } from '../../tasks/pods.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { externalViolations } from './external-rules.ts'

@@ -2,7 +2,7 @@
 // longest known stack name wins.
 
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { Scope, Violation } from './violation.ts'
 

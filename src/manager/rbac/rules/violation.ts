@@ -2,8 +2,8 @@
 
 import type { Exceptions } from '../../../api/rbac/records.ts'
 import type { Annotations } from '../../../api/spec.ts'
-import { isRecord } from '../../../api/spec-equality.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { isRecord } from '../../../api/specs/spec-equality.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { StoreView } from '../../store/types.ts'
 import { NO_EXCEPTIONS } from '../exceptions.ts'

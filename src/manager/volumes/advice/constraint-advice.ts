@@ -1,8 +1,8 @@
 // Says how to change a constraint that ties a service to a lost node. Until then, no other node takes a copy or backup of its volume. Pure.
 
 import type { Service, Volume } from '../../../api/objects.ts'
-import { PROJECT_NODE_LABEL } from '../../../api/project-files.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'

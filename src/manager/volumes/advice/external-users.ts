@@ -1,6 +1,6 @@
 // A service that has moved out of the cluster keeps its volumes for a rollback, but starts no task on them and does not wait for them.
 
-import { externalHost, standsForText } from '../../../api/external-host.ts'
+import { externalHost, standsForText } from '../../../api/services/external-host.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import type { VolumeGroup } from '../records/volume-users.ts'

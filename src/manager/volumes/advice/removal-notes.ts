@@ -1,8 +1,8 @@
 // Says what the removal of a node has set in motion for the services whose data it had. Pure.
 
-import { externalHost } from '../../../api/external-host.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
+import { externalHost } from '../../../api/services/external-host.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import type { StoreView } from '../../store/types.ts'

@@ -1,7 +1,7 @@
 // Why a task waits for a volume, and the commands that end the wait.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isReadyAndActive } from '../../tasks/slots.ts'

@@ -2,10 +2,10 @@
 // volume that the cluster does not know.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { DataMount } from '../../../api/data-mounts.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
+import type { DataMount } from '../../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../../api/volumes/record.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'

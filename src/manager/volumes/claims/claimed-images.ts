@@ -1,8 +1,8 @@
 // Decides which image a claim remembers: the one that runs on its volume, so that `up` can start on the same one after `down`. A task that
 // is only prepared does not count, because its update may still fail. Pure.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { isLive, isRunning, newest } from '../../tasks/slots.ts'
 import { updated } from './binding.ts'

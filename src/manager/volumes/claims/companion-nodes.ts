@@ -1,7 +1,7 @@
 // Chooses nodes for a slot that has no data yet, so that its companions (companions.ts) can run there too.
 
-import type { SlotSpec } from '../../../api/data-mounts.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
+import type { SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import type { Task } from '../../../api/objects.ts'
 import { filtersFor, passes } from '../../placement/filters.ts'
 import type { NodeInfo } from '../../placement/node-info.ts'

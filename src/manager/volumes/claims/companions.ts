@@ -1,10 +1,10 @@
 // Decides which slots of different services belong on one node. These companions share a local volume or a network namespace, directly or
 // through others. They follow from the specs alone, so they are known before any of them has a task, a volume or even a service.
 
-import { type DataMount, dataMounts, type SlotSpec } from '../../../api/data-mounts.ts'
-import { networkOwnerName } from '../../../api/service-labels.ts'
+import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isGlobal, isJob } from '../../tasks/service-settings.ts'

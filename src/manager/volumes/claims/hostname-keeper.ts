@@ -1,7 +1,7 @@
 // Stores each replica's host name in its claims, which outlast the task history and the service. The controller's keys are service ids.
 
-import { asksForKeptHostname } from '../../../api/may-keep-hostname.ts'
 import type { Service } from '../../../api/objects.ts'
+import { asksForKeptHostname } from '../../../api/projects/may-keep-hostname.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'

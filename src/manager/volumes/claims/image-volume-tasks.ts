@@ -1,12 +1,12 @@
 // Decides which tasks get the mounts for their image's `VOLUME`s afterwards. A task can start before its service lists them
-// (api/image-volumes.ts), and a drain would then leave their data behind. Pure.
+// (api/mounts/image-volumes.ts), and a drain would then leave their data behind. Pure.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
-import { isImageVolume, withImageVolumes } from '../../../api/image-volumes.ts'
+import { isImageVolume, withImageVolumes } from '../../../api/mounts/image-volumes.ts'
 import type { Task } from '../../../api/objects.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import { settingValue } from '../../../api/settings/setting.ts'
-import { specsEqual } from '../../../api/spec-equality.ts'
+import { specsEqual } from '../../../api/specs/spec-equality.ts'
 import type { StoreView } from '../../store/types.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 

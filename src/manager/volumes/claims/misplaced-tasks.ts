@@ -1,7 +1,7 @@
 // Finds tasks that run on the wrong data: a writer whose claim has moved to another node, a replica that uses the volume of another replica
 // that has left, and a reader that started before its writer.
 
-import { dataMounts } from '../../../api/data-mounts.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'

@@ -1,7 +1,7 @@
 // Lists the existing volumes that a task needs on its node. Unlike the claims, this includes what readers and jobs need.
 
-import type { DataMount, SlotSpec } from '../../../api/data-mounts.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
+import type { DataMount, SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { newTask } from '../../orchestrator/new-task.ts'
 import type { StoreView } from '../../store/types.ts'

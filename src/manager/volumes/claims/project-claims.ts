@@ -1,7 +1,7 @@
 // Notes which volumes with a name like those of `up` a service has left, or has never had from `up`. After `stack rm`, only its claims
-// can tell that to the next deployment (api/left-project-volumes.ts). The controller's keys are service ids.
+// can tell that to the next deployment (api/projects/left-project-volumes.ts). The controller's keys are service ids.
 
-import { isDisowned } from '../../../api/left-project-volumes.ts'
+import { isDisowned } from '../../../api/projects/left-project-volumes.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import type { Controller, Decision } from '../../loop/controller.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'

@@ -1,7 +1,7 @@
 // Decides which slots keep or inherit data, by seniority: the order in which the slots of a service got their data. A service that is
 // scaled down keeps its oldest data, and one that is scaled up reuses the oldest data first.
 
-import { type DataMount, dataMounts, type SlotSpec } from '../../../api/data-mounts.ts'
+import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import type { Service, Task, Volume } from '../../../api/objects.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -1,8 +1,8 @@
 // Decides which existing data a new task needs for a volume name. The scheduler sends the task there, or lets it wait.
 
-import type { DataMount } from '../../../api/data-mounts.ts'
+import type { DataMount } from '../../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { IMAGE_VOLUME_LABEL } from '../../../api/project-files.ts'
+import { IMAGE_VOLUME_LABEL } from '../../../api/stacks/project-files.ts'
 import type { Lineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

@@ -1,7 +1,7 @@
 // Decides whether and when a copy automatically replaces a volume whose node is down.
 
+import { hasRebootTurn, REBOOT_MS } from '../../../api/cluster/rollout.ts'
 import type { Volume } from '../../../api/objects.ts'
-import { hasRebootTurn, REBOOT_MS } from '../../../api/rollout.ts'
 import { TIMES } from '../../../api/times.ts'
 import { COPY_MAX_AGE_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'

@@ -1,9 +1,9 @@
 // Decides whether volumes can leave their node, and which nodes can take them: a target has to be able to run the volumes' tasks.
 
-import { dataMounts } from '../../../api/data-mounts.ts'
 import { awaitsMove } from '../../../api/kinds/groups.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'

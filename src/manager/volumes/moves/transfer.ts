@@ -1,7 +1,7 @@
 // Copies a group of volumes to another node. The bytes travel on a link between the two nodes, or else the leader relays them.
 
+import type { Tunnel } from '../../../api/messages/tunnel.ts'
 import type { Volume } from '../../../api/objects.ts'
-import type { Tunnel } from '../../../api/tunnel.ts'
 import type { Progress, SourceVolume } from '../../../api/volumes/commands.ts'
 import type { TransferJson } from '../../../api/volumes/json.ts'
 import { isOlder, isReverted, type Lineage, MAX_HOLDERS, parseLineage } from '../../../api/volumes/lineage.ts'

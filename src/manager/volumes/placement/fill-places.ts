@@ -1,12 +1,12 @@
 // Decides on which node each new volume of a stack is filled from a data folder. The tasks follow their data, so the node must suit every
 // service that mounts the volume, and all volumes of those services must be on it. Pure.
 
-import { bindSources } from '../../../api/bind-sources.ts'
-import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
+import { bindSources } from '../../../api/mounts/bind-sources.ts'
+import { type DataMount, dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Node, Service, Task } from '../../../api/objects.ts'
-import { SUBPATH_ENGINE } from '../../../api/project-files.ts'
-import { networkOwnerName } from '../../../api/service-labels.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
+import { SUBPATH_ENGINE } from '../../../api/stacks/project-files.ts'
 import type { PathContentsJson, VolumeFillJson } from '../../../api/volumes/json.ts'
 import { labelledToStay, VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import { CodedError } from '../../../lib/errors.ts'

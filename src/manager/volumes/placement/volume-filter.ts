@@ -1,11 +1,11 @@
 // Decides which nodes a task's volumes allow: only those that have the data that it needs (claims/slot-data.ts). The task waits while that
 // data is unreachable, possibly outdated, or still being written by a stopping task. A slot without data can go anywhere.
 
-import { type DataMount, dataMounts } from '../../../api/data-mounts.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
+import { type DataMount, dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { mayWriteBeside } from '../../../api/write-beside.ts'
+import { mayWriteBeside } from '../../../api/tasks/write-beside.ts'
 import type { Filter } from '../../placement/filter.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import { NodeInfo } from '../../placement/node-info.ts'

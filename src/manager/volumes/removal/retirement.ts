@@ -1,9 +1,9 @@
 // Decides whether a node can leave the cluster without taking away data that a service's slot still needs. Pure.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
-import type { BlockerJson } from '../../../api/retirement.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import type { VolumeCopy, VolumeMove } from '../../../api/volumes/record.ts'
+import type { BlockerJson } from '../../../api/volumes/retirement.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../../tasks/database-folder.ts'

@@ -2,7 +2,7 @@
 // given its data to another stack.
 
 import type { Volume } from '../../../api/objects.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import type { StoreView } from '../../store/types.ts'

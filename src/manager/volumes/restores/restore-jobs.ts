@@ -1,8 +1,8 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
-import type { BackupCommandOf, Download } from '../../../api/backup-commands.ts'
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
+import type { BackupCommandOf, Download } from '../../../api/messages/backup-commands.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Inventory, SourceVolume } from '../../../api/volumes/commands.ts'
 import type { TransferJson } from '../../../api/volumes/json.ts'
 import { type Lineage, parseLineage } from '../../../api/volumes/lineage.ts'

@@ -2,7 +2,7 @@
 // can run, together with the other volumes that they need. Pure.
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
-import { dataMounts } from '../../../api/data-mounts.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { rankNodes } from '../../scheduler/rank-nodes.ts'

@@ -2,8 +2,8 @@
 // tasks run on that data again.
 
 import { posix } from 'node:path'
+import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
-import { isFolder, pathOfFolder } from '../../../api/stored-folders.ts'
 import { keptName } from '../../../api/volumes/commands.ts'
 import type { Lineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeProblem } from '../../../api/volumes/record.ts'

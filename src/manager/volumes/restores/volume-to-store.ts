@@ -1,8 +1,8 @@
 // What a node has to know to find a volume, and to say in a snapshot whose data it is.
 
-import type { VolumeToStore } from '../../../api/backup-commands.ts'
+import type { VolumeToStore } from '../../../api/messages/backup-commands.ts'
 import type { Volume } from '../../../api/objects.ts'
-import { STACK_LABEL } from '../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import { bySeniority } from '../claims/seniority.ts'
 import { nodeName } from '../records/volume-texts.ts'

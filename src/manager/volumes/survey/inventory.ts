@@ -1,6 +1,6 @@
 // Parses a node's list of volumes and enforces the limits, because the node is not trusted.
 
-import { isVolumeName } from '../../../api/data-mounts.ts'
+import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import {
   type FoundCopies,
   type FoundVolume,

@@ -1,9 +1,9 @@
 // A survey compares the volume records of a node with the volumes and copies that the node reports, and returns the changes that repair the
 // records. The node's report is authoritative: a survey only records it, and line-step.ts decides on the consequences. Pure.
 
-import { dataMounts } from '../../../api/data-mounts.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { isFolder } from '../../../api/stored-folders.ts'
 import { type FoundVolume, type Inventory, keptName } from '../../../api/volumes/commands.ts'
 import { isReverted, type Lineage, replaces } from '../../../api/volumes/lineage.ts'
 import { stampsMatch, type VolumeRecord } from '../../../api/volumes/record.ts'

@@ -3,8 +3,8 @@
 
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import { dataMounts } from '../../../api/data-mounts.ts'
-import { isImageVolume } from '../../../api/image-volumes.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { isImageVolume } from '../../../api/mounts/image-volumes.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../../api/volumes/commands.ts'

@@ -1,9 +1,9 @@
 // Reads what the checks must know about a host. It changes nothing there.
 
 import { resticVersionIn } from '../../../../api/backups/restic-release.ts'
-import { isDeadEnd, routeTargets } from '../../../../api/dead-end-address.ts'
-import type { InfoJson } from '../../../../api/docker-json.ts'
-import { USER_NAMESPACE_TRIAL } from '../../../../api/user-namespace.ts'
+import { isDeadEnd, routeTargets } from '../../../../api/networks/dead-end-address.ts'
+import { USER_NAMESPACE_TRIAL } from '../../../../api/nodes/user-namespace.ts'
+import type { InfoJson } from '../../../../api/responses/docker-json.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../../../lib/ip/cidr.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'

@@ -1,9 +1,9 @@
 // Finds the ssh login of each node. The cluster remembers it in a label of the node, so that every admin finds it.
 
-import type { NodeJson } from '../../../../api/docker-json.ts'
-import { referenceAmong } from '../../../../api/references.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import type { NodeSpec } from '../../../../api/spec.ts'
+import { referenceAmong } from '../../../../api/volumes/references.ts'
 import { printValue } from '../../../../lib/go-text/template/value.ts'
 import type { Context } from '../../../command.ts'
 import { resolveAddress } from '../../../docker/address.ts'

@@ -1,6 +1,6 @@
 // Says who has /var/run/docker.sock on a host: swarmd or the engine. packaging/docker-socket.sh does the work there.
 
-import type { InfoJson } from '../../../../api/docker-json.ts'
+import type { InfoJson } from '../../../../api/responses/docker-json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'

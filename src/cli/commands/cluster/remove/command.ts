@@ -1,8 +1,8 @@
 // `swarmctl cluster remove` takes a node out of the cluster, with the steps of plan-removal.ts.
 
-import type { InfoJson, NodeJson } from '../../../../api/docker-json.ts'
-import type { DrainJson } from '../../../../api/retirement.ts'
+import type { InfoJson, NodeJson } from '../../../../api/responses/docker-json.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import type { DrainJson } from '../../../../api/volumes/retirement.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import type { Command, Context } from '../../../command.ts'

@@ -1,9 +1,9 @@
 // Decides how `cluster remove` takes a node out. The steps follow from the node's state, so a second run continues the first. Pure.
 
-import type { NodeJson } from '../../../../api/docker-json.ts'
-import { type BlockerJson, blockersText } from '../../../../api/retirement.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import { type BlockerJson, blockersText } from '../../../../api/volumes/retirement.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { parseLogin } from '../hosts/login.ts'

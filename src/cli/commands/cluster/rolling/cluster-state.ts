@@ -1,9 +1,9 @@
 // What a rollout reads from the managers, and the facts about nodes and services that follow from it. Pure.
 
 import { serves, slotTask } from '../../../../api/convergence/slot-task.ts'
-import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { ProblemJson } from '../../../../api/observe/problems.ts'
-import type { RebalanceStatusJson } from '../../../../api/rebalance.ts'
+import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/responses/docker-json.ts'
+import type { RebalanceStatusJson } from '../../../../api/responses/rebalance.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { isReady } from '../node-state.ts'
 

@@ -3,8 +3,8 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SwarmJson } from '../../../../api/docker-json.ts'
-import type { RolloutKind } from '../../../../api/rollout.ts'
+import type { RolloutKind } from '../../../../api/cluster/rollout.ts'
+import type { SwarmJson } from '../../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../../api/settings/cluster.ts'
 import { newAgeKey, openAgeFile } from '../../../../lib/crypto/age-file.ts'
 import { errorMessage } from '../../../../lib/errors.ts'

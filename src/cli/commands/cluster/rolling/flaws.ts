@@ -1,9 +1,9 @@
 // Says what keeps a cluster from being whole, and why a node must not stop now. Pure.
 
+import type { Rollout } from '../../../../api/cluster/rollout.ts'
 import { endsWithExit } from '../../../../api/convergence/exit-meaning.ts'
-import type { NodeJson, ServiceJson } from '../../../../api/docker-json.ts'
 import type { ProblemKind } from '../../../../api/observe/problems.ts'
-import type { Rollout } from '../../../../api/rollout.ts'
+import type { NodeJson, ServiceJson } from '../../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../../api/spec.ts'
 import { parseTime } from '../../../../lib/time/clock.ts'
 import { nodeName } from '../hosts/node-logins.ts'

@@ -1,8 +1,8 @@
 // The start that `cluster upgrade` and `cluster reboot` share: it reads the cluster, logs in to all nodes and checks them, shows the plan,
 // and makes the backup. Nothing is changed before `roll`.
 
-import type { NodeJson } from '../../../../api/docker-json.ts'
-import { ROLLOUT_COMMANDS, type Rollout, type RolloutKind, rolloutOf } from '../../../../api/rollout.ts'
+import { ROLLOUT_COMMANDS, type Rollout, type RolloutKind, rolloutOf } from '../../../../api/cluster/rollout.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { formatTime } from '../../../../lib/time/clock.ts'

@@ -1,8 +1,12 @@
 // The requests of a rollout. The manager that the user has selected restarts too, so they go to another one over ssh when it fails.
 
-import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/docker-json.ts'
 import type { StatusJson } from '../../../../api/observe/problems.ts'
-import type { RebalancePlanJson, RebalanceRequestJson, RebalanceStatusJson } from '../../../../api/rebalance.ts'
+import type { NodeJson, ServiceJson, SwarmJson, TaskJson } from '../../../../api/responses/docker-json.ts'
+import type {
+  RebalancePlanJson,
+  RebalanceRequestJson,
+  RebalanceStatusJson,
+} from '../../../../api/responses/rebalance.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { printValue } from '../../../../lib/go-text/template/value.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'

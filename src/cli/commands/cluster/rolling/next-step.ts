@@ -1,8 +1,8 @@
 // Decides the next step of an upgrade, a rollback or a reboot. Pure. All that must outlast the client is in the cluster's label and on the
 // host, so any run can continue at any step.
 
-import type { NodeJson } from '../../../../api/docker-json.ts'
-import type { Rollout } from '../../../../api/rollout.ts'
+import type { Rollout } from '../../../../api/cluster/rollout.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { compareNatural } from '../../../../lib/go-text/natural-order.ts'
 import { nodeName } from '../hosts/node-logins.ts'
 import { isReachable, isReady } from '../node-state.ts'

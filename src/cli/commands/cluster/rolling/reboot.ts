@@ -2,7 +2,7 @@
 // that shuts down hands its connections to the replicas elsewhere, so it is enough that each service has one there.
 
 import { readFileSync } from 'node:fs'
-import type { NodeJson } from '../../../../api/docker-json.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'
 import { type Flags, switchType } from '../../../line/flags.ts'

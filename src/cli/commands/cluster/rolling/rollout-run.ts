@@ -8,7 +8,7 @@ import {
   type Rollout,
   type RolloutKind,
   rolloutOf,
-} from '../../../../api/rollout.ts'
+} from '../../../../api/cluster/rollout.ts'
 import { type Clock, formatTime, sleep } from '../../../../lib/time/clock.ts'
 import { limitText } from '../../../../lib/time/no-progress.ts'
 import { CliError } from '../../../line/cli-error.ts'

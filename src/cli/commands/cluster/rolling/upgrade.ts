@@ -1,8 +1,14 @@
 // `swarmctl cluster upgrade` installs a version on node after node, and pins the feature level. `--rollback` returns to the packages
 // that the nodes had before, and `--finish` ends the pin.
 
-import type { NodeJson } from '../../../../api/docker-json.ts'
-import { FINISH_COMMAND, PIN_LABEL, ROLLOUT_COMMANDS, ROLLOUT_LABEL, rolloutOf } from '../../../../api/rollout.ts'
+import {
+  FINISH_COMMAND,
+  PIN_LABEL,
+  ROLLOUT_COMMANDS,
+  ROLLOUT_LABEL,
+  rolloutOf,
+} from '../../../../api/cluster/rollout.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'

@@ -1,7 +1,7 @@
 // The flags of `cluster create` that choose where the subnets of overlay networks come from. They mean what they do in `swarm init`.
 
-import { DEFAULT_ADDRESS_POOL, DEFAULT_SUBNET_SIZE } from '../../../../api/defaults.ts'
-import { validateAddressPools } from '../../../../api/object-checks.ts'
+import { DEFAULT_ADDRESS_POOL, DEFAULT_SUBNET_SIZE } from '../../../../api/validation/defaults.ts'
+import { validateAddressPools } from '../../../../api/validation/object-checks.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { formatCidr, parseCidr } from '../../../../lib/ip/cidr.ts'
 import { CliError } from '../../../line/cli-error.ts'

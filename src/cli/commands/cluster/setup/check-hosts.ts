@@ -1,8 +1,8 @@
 // Finds what would keep hosts from becoming nodes. Each finding says what to do. Pure.
 
 import { oldResticText } from '../../../../api/backups/restic-release.ts'
-import { SNAP_ENGINE, SNAP_ENGINE_ADVICE } from '../../../../api/snap-engine.ts'
-import { IN_USER_NAMESPACE, USER_NAMESPACE_REFUSAL } from '../../../../api/user-namespace.ts'
+import { SNAP_ENGINE, SNAP_ENGINE_ADVICE } from '../../../../api/nodes/snap-engine.ts'
+import { IN_USER_NAMESPACE, USER_NAMESPACE_REFUSAL } from '../../../../api/nodes/user-namespace.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { compareVersions } from '../../../docker/client.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'

@@ -1,6 +1,6 @@
 // Guesses from their devices and routes which address each new host should advertise. tried-addresses.ts corrects that by a test. Pure.
 
-import { isPublicAddress } from '../../../../api/cluster-encryption.ts'
+import { isPublicAddress } from '../../../../api/networks/cluster-encryption.ts'
 import { parseAddress } from '../../../../lib/ip/cidr.ts'
 import { type HostAddress, type HostFacts, isIn } from '../hosts/host-facts.ts'
 

@@ -1,7 +1,7 @@
 // `swarmctl cluster create` and `cluster add` turn hosts into nodes.
 
-import { DEFAULT_DATA_PATH_PORT } from '../../../../api/defaults.ts'
-import { nameProblem } from '../../../../api/remote-access.ts'
+import { nameProblem } from '../../../../api/rbac/remote-access.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../../../api/validation/defaults.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import { VERSION } from '../../../../lib/version.ts'

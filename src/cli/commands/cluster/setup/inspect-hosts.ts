@@ -1,7 +1,7 @@
 // Logs in to the listed hosts and reads their state and the cluster's. It changes nothing.
 
 import { lookup } from 'node:dns/promises'
-import type { InfoJson, NodeJson } from '../../../../api/docker-json.ts'
+import type { InfoJson, NodeJson } from '../../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../../api/settings/cluster.ts'
 import { CLUSTER_NAME_LABEL } from '../../../../api/settings/written.ts'
 import { poll } from '../../../../lib/async/poll.ts'

@@ -1,6 +1,6 @@
 // Decides whether `cluster create` and `cluster add` encrypt the traffic between nodes. Pure.
 
-import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/cluster-encryption.ts'
+import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
 import { ENCRYPT_COMMAND } from '../../encryption-notes.ts'
 import { closedWays, type Placed, type Reach, WIREGUARD_PORT } from './reach.ts'
 

@@ -1,9 +1,9 @@
 // Decides what `cluster create` and `cluster add` do. The steps follow from the state of the hosts and the cluster, so a second run
 // continues the first. Pure.
 
-import { DEFAULT_DATA_PATH_PORT } from '../../../../api/defaults.ts'
-import type { NodeJson } from '../../../../api/docker-json.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { SSH_LABEL } from '../../../../api/settings/written.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../../../api/validation/defaults.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
 import { leadsTo, nodeName, nodeReference } from '../hosts/node-logins.ts'

@@ -1,8 +1,8 @@
 // Runs the steps of plan-setup.ts.
 
-import type { EncryptionJson } from '../../../../api/cluster-encryption.ts'
-import type { InfoJson, NodeJson, SwarmJson } from '../../../../api/docker-json.ts'
-import type { NetworkCheckJson } from '../../../../api/network-check.ts'
+import type { EncryptionJson } from '../../../../api/networks/cluster-encryption.ts'
+import type { NetworkCheckJson } from '../../../../api/networks/network-check.ts'
+import type { InfoJson, NodeJson, SwarmJson } from '../../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../../api/settings/cluster.ts'
 import { CLUSTER_NAME_LABEL } from '../../../../api/settings/written.ts'
 import { poll } from '../../../../lib/async/poll.ts'

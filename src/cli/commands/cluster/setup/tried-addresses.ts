@@ -1,7 +1,7 @@
 // Chooses addresses that the test has shown to work, and says why if there are none. Where the guess of choose-addresses.ts works, it
 // stays, unless it is public and private addresses work too. Pure.
 
-import { isPublicAddress, talkInPublic } from '../../../../api/cluster-encryption.ts'
+import { isPublicAddress, talkInPublic } from '../../../../api/networks/cluster-encryption.ts'
 import type { HostFacts } from '../hosts/host-facts.ts'
 import { type AddressChoice, candidateAddresses } from './choose-addresses.ts'
 import { CONTROL_PORT, closedWays, type Placed, passes, type Reach, routerOf, WIREGUARD_PORT } from './reach.ts'

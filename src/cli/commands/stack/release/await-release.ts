@@ -1,8 +1,8 @@
 // Waits for a stored release and prints its result. The command succeeds only if this release becomes live, not if a later one does.
 
-import type { TaskJson } from '../../../../api/docker-json.ts'
 import { preStartSteps } from '../../../../api/hooks/pre-start.ts'
 import type { ReleaseAnswer, ReleaseJson } from '../../../../api/releases/json.ts'
+import type { TaskJson } from '../../../../api/responses/docker-json.ts'
 import { SCHEDULE } from '../../../../api/settings/schedules.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'

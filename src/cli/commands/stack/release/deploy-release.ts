@@ -3,9 +3,9 @@
 
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
-import { hasProjectFiles } from '../../../../api/project-files.ts'
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
-import type { BaseObject, StackPlan } from '../../../../api/stack-plan.ts'
+import { hasProjectFiles } from '../../../../api/stacks/project-files.ts'
+import type { BaseObject, StackPlan } from '../../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import type { Context } from '../../../command.ts'

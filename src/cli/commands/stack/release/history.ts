@@ -2,7 +2,7 @@
 
 import { releaseDiff } from '../../../../api/releases/diff.ts'
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
-import { CHANGES_EXIT_CODE } from '../../../../api/stack-plan.ts'
+import { CHANGES_EXIT_CODE } from '../../../../api/stacks/stack-plan.ts'
 import { writeExactJson } from '../../../../lib/encoding/exact-json.ts'
 import { quote } from '../../../../lib/go-text/fmt.ts'
 import { humanDuration } from '../../../../lib/go-text/units.ts'

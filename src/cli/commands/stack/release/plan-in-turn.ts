@@ -2,7 +2,7 @@
 // would run the new code amid a migration.
 
 import type { ReleaseJson } from '../../../../api/releases/json.ts'
-import type { StackPlan } from '../../../../api/stack-plan.ts'
+import type { StackPlan } from '../../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'

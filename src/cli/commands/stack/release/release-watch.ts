@@ -1,7 +1,7 @@
 // Waits for releases and shows their progress. This code only reads a release's state; the leader applies and evaluates the release.
 
-import type { ServiceJson } from '../../../../api/docker-json.ts'
 import type { CleanedObjectJson, ReleaseAnswer, ReleaseJson, ReleaseStepJson } from '../../../../api/releases/json.ts'
+import type { ServiceJson } from '../../../../api/responses/docker-json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { formatDuration } from '../../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'

@@ -10,7 +10,7 @@ import type {
   ReleaseJson,
   RollbackRequest,
 } from '../../../../api/releases/json.ts'
-import type { PlannedAction, StackPlan } from '../../../../api/stack-plan.ts'
+import type { PlannedAction, StackPlan } from '../../../../api/stacks/stack-plan.ts'
 import { SystemRandom } from '../../../../lib/random.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'

@@ -1,7 +1,7 @@
 // Deploys services after changes, one deployment at a time. A new change cancels the wait for the running deployment, which may be waiting
 // for the task that the change fixes.
 
-import type { ServiceJson } from '../../../../api/docker-json.ts'
+import type { ServiceJson } from '../../../../api/responses/docker-json.ts'
 import type { Scope } from '../../../../lib/async/scope.ts'
 import { writeExactJson } from '../../../../lib/encoding/exact-json.ts'
 import { scopedName } from '../../../compose/names.ts'

@@ -1,7 +1,7 @@
 // Prints the logs of a stack's tasks as they arrive. Each task has its own request, because the log of a service silently drops a task
 // whose node was briefly unreachable.
 
-import type { TaskJson } from '../../../../api/docker-json.ts'
+import type { TaskJson } from '../../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../../api/spec.ts'
 import type { Scope } from '../../../../lib/async/scope.ts'
 import { parseTime, sleep } from '../../../../lib/time/clock.ts'

@@ -1,6 +1,6 @@
 // Finds a stack's services, and those of their tasks that have a container. The API has no events of tasks, so it is polled.
 
-import type { ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../../api/responses/docker-json.ts'
 import { compareTaskStates } from '../../../../api/spec.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { NameResolver } from '../../../docker/names.ts'

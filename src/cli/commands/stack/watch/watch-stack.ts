@@ -1,9 +1,9 @@
 // `swarmctl stack watch`: deploys, then syncs changed files to the tasks and prints the logs, until Ctrl-C.
 
 import { setMaxListeners } from 'node:events'
-import type { InfoJson } from '../../../../api/docker-json.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type { WhoamiJson } from '../../../../api/rbac/user-json.ts'
+import type { InfoJson } from '../../../../api/responses/docker-json.ts'
 import { Scope } from '../../../../lib/async/scope.ts'
 import { formatTime, sleep } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'

@@ -1,11 +1,11 @@
 // `swarm import --apply` creates the objects of an import file in a cluster, in the order of their dependencies. It
 // first compares the file with the existing objects, so that a repeated import creates no duplicates.
 
-import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../../api/docker-json.ts'
-import { withoutNewAccesses } from '../../../../api/remote-access.ts'
+import { withoutNewAccesses } from '../../../../api/rbac/remote-access.ts'
+import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../../../../api/responses/docker-json.ts'
 import type { NodeSpec, SwarmSpec } from '../../../../api/spec.ts'
-import { diffSpecs } from '../../../../api/spec-diff.ts'
-import { ANY_STACK, type PlannedAction, type StackPlan } from '../../../../api/stack-plan.ts'
+import { diffSpecs } from '../../../../api/specs/spec-diff.ts'
+import { ANY_STACK, type PlannedAction, type StackPlan } from '../../../../api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { cut, ValueError } from '../../../../lib/go-text/strconv.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'

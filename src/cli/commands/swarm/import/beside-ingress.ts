@@ -1,9 +1,9 @@
 // Moves the networks of an import file out of the subnet of the cluster's ingress network. Docker accepts such a network, but never starts
 // its tasks. That is the normal case on the way back: Docker's ingress network has the subnet that swarmd gives to its first overlay.
 
-import type { NetworkJson } from '../../../../api/docker-json.ts'
+import type { NetworkJson } from '../../../../api/responses/docker-json.ts'
 import type { IpamConfig } from '../../../../api/spec.ts'
-import type { WantedNetwork } from '../../../../api/stack-plan.ts'
+import type { WantedNetwork } from '../../../../api/stacks/stack-plan.ts'
 import { addressCount, type Cidr, formatCidr, overlaps, parseCidr } from '../../../../lib/ip/cidr.ts'
 import type { SwarmFile } from './swarm-file.ts'
 

@@ -1,6 +1,6 @@
 // `swarmctl swarm import` moves a cluster from Docker's Swarm mode to swarmd, and back.
 
-import type { TaskJson } from '../../../../api/docker-json.ts'
+import type { TaskJson } from '../../../../api/responses/docker-json.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { writeFileDurably } from '../../../../lib/files/durable-file.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'

@@ -1,9 +1,9 @@
 // Decides how the services of an import file find their data again. swarmd gets a claim for each slot's volume, and makes the task wait for
 // that volume. Other clusters get placement constraints. Services for which neither works get a warning.
 
-import type { DataMount } from '../../../../api/data-mounts.ts'
-import { dependenciesOf } from '../../../../api/depends-on.ts'
+import type { DataMount } from '../../../../api/mounts/data-mounts.ts'
 import type { Labels, NodeSpec, ServiceSpec } from '../../../../api/spec.ts'
+import { dependenciesOf } from '../../../../api/stacks/depends-on.ts'
 import type { VolumeClaimJson, VolumeJson } from '../../../../api/volumes/json.ts'
 import { BINDS_LABEL, labelledToStay, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'

@@ -1,9 +1,9 @@
 // Finds the node that has each slot's data in a running Swarm. Docker knows only where tasks have run. swarmd also has volume records,
 // which stay correct while no task runs.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/docker-json.ts'
-import { listedReference } from '../../../../api/references.ts'
+import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/responses/docker-json.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
+import { listedReference } from '../../../../api/volumes/references.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { parseTime } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'

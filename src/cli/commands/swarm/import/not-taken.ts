@@ -2,7 +2,7 @@
 // has one line.
 
 import { cronjobOf } from '../../../../api/cron/swarm-cronjob.ts'
-import type { NodeJson } from '../../../../api/docker-json.ts'
+import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { CLUSTER_SCHEDULES } from '../../../../api/settings/schedules.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
 import { constraintsOf } from './places.ts'

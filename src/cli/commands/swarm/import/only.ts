@@ -2,7 +2,7 @@
 // these services need.
 
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { ValueError } from '../../../../lib/go-text/strconv.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type Flag, parsed } from '../../../line/flags.ts'

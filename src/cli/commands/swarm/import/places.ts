@@ -1,7 +1,7 @@
 // The `places` of an import file say which node has the data of each slot. Volumes stay on their machines when a Swarm is imported, so the
 // new cluster has to start each slot on the node where the old cluster left its data.
 
-import { type DataMount, dataMounts } from '../../../../api/data-mounts.ts'
+import { type DataMount, dataMounts } from '../../../../api/mounts/data-mounts.ts'
 import type { Placement, ServiceSpec } from '../../../../api/spec.ts'
 import { parseConstraint } from '../../../../api/validation/constraint.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'

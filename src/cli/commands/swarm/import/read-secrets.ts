@@ -1,7 +1,7 @@
 // Reads the contents of secrets. The API never returns them, but containers have them as files. So running containers
 // are tried first. Secrets that no running container has are mounted into a temporary service.
 
-import type { NodeJson, TaskJson } from '../../../../api/docker-json.ts'
+import type { NodeJson, TaskJson } from '../../../../api/responses/docker-json.ts'
 import type { SecretSpec } from '../../../../api/spec.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'

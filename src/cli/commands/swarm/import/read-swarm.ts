@@ -8,10 +8,10 @@ import type {
   ServiceJson,
   SwarmJson,
   TaskJson,
-} from '../../../../api/docker-json.ts'
+} from '../../../../api/responses/docker-json.ts'
 import { PROXY_SERVICE } from '../../../../api/routes/route.ts'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
-import type { WantedNetwork } from '../../../../api/stack-plan.ts'
+import type { WantedNetwork } from '../../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'

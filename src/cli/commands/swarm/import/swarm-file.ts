@@ -3,7 +3,7 @@
 
 import { statSync } from 'node:fs'
 import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec, SwarmSpec } from '../../../../api/spec.ts'
-import type { WantedNetwork } from '../../../../api/stack-plan.ts'
+import type { WantedNetwork } from '../../../../api/stacks/stack-plan.ts'
 import { exactInteger, parseExactJson } from '../../../../lib/encoding/exact-json.ts'
 import { bytesSize } from '../../../../lib/go-text/units.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'

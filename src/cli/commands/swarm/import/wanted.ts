@@ -2,7 +2,7 @@
 // objects.
 
 import type { ConfigReference, SecretReference, SecretSpec, ServiceSpec } from '../../../../api/spec.ts'
-import type { WantedNetwork, WantedService } from '../../../../api/stack-plan.ts'
+import type { WantedNetwork, WantedService } from '../../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { NetworkCreate } from '../../../compose/convert-objects.ts'
 import type { DesiredStack } from '../../stack/desired-stack.ts'

@@ -2,13 +2,13 @@
 // repository and load images, and the last one stores the whole state at once. So the request can be repeated after any interruption.
 
 import { PassThrough, type Readable } from 'node:stream'
-import { IMAGE_FILE } from '../../../../api/backup-commands.ts'
 import type { RecordedKeys } from '../../../../api/backups/records.ts'
 import type { RecoveredJson, RecoverLine } from '../../../../api/backups/recover-json.ts'
 import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
 import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
 import { earlierPasswords, newStateKeys } from '../../../../api/backups/state-keys.ts'
+import { IMAGE_FILE } from '../../../../api/messages/backup-commands.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'

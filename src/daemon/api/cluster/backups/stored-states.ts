@@ -2,7 +2,6 @@
 // opens it, and if its content confirms its tags. Otherwise a worker could store an old state again and call it the newest.
 
 import { Writable } from 'node:stream'
-import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/backup-archive.ts'
 import type { KnownRepository } from '../../../../api/backups/repository-access.ts'
 import { RepositoryDamage } from '../../../../api/backups/repository-errors.ts'
 import type { Snapshot } from '../../../../api/backups/snapshot-tags.ts'
@@ -13,6 +12,7 @@ import {
   openStateIdentity,
   STATE_FILE,
 } from '../../../../api/backups/state-keys.ts'
+import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/kinds/backup-archive.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../../lib/time/clock.ts'
 import { lastStates, type StateSnapshot } from '../../../../manager/backups/last-states.ts'

@@ -5,7 +5,7 @@ import { encodeFrame, type Frame, framesOf, lineStyler, STREAM, timeOfLine } fro
 import { KEPT_DETAILS } from '../../../../api/logs/log-headers.ts'
 import type { LogOptions } from '../../../../api/logs/log-options.ts'
 import type { Task } from '../../../../api/objects.ts'
-import { maskedSecretIds } from '../../../../api/project-files.ts'
+import { maskedSecretIds } from '../../../../api/stacks/project-files.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { SecretMask } from '../../../../lib/text/secret-mask.ts'
 import { seesEnvironment } from '../../../../manager/rbac/hidden-values.ts'

@@ -3,7 +3,7 @@
 
 import type { LogSubject } from '../../../../api/logs/kept-logs.ts'
 import type { Task } from '../../../../api/objects.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { requireContainerService } from '../../../../manager/control/services/services.ts'

@@ -1,6 +1,6 @@
 // Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and the state and keys of their encryption.
 
-import type { ProbeAnswer } from '../../../../api/network-check.ts'
+import type { ProbeAnswer } from '../../../../api/networks/network-check.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import { checkResult, planCheck } from '../../../../manager/control/networks/network-check.ts'

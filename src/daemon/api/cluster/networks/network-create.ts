@@ -1,8 +1,8 @@
 // POST /networks/create: decides whether the new network belongs to the cluster or to this node's engine. Before the request goes to the
 // leader, checks it against this node's plugins and local networks.
 
-import { NODE_LOCAL_DRIVERS } from '../../../../api/node-local-network.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { NODE_LOCAL_DRIVERS } from '../../../../api/networks/node-local-network.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import {
   type NetworkCreateBody,
   networkCreateDecoder,

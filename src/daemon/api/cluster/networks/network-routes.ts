@@ -1,9 +1,9 @@
 // /networks: shows the cluster's networks and the engine's own networks in one list. The node that the client asks decides which network a
 // request means; only changes of cluster networks go to the leader.
 
-import { isNodeLocal } from '../../../../api/node-local-network.ts'
+import { isNodeLocal } from '../../../../api/networks/node-local-network.ts'
 import type { Network } from '../../../../api/objects.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { managerRefusal } from '../../../../api/validation/refusal.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'

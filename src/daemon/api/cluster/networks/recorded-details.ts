@@ -1,6 +1,6 @@
 // Builds the details of `network inspect` on a worker. A worker has no store, so the details come from its data plane's records.
 
-import type { OverlayEndpoint, OverlayService } from '../../../../api/data-plane.ts'
+import type { OverlayEndpoint, OverlayService } from '../../../../api/networks/data-plane.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import {

@@ -1,8 +1,8 @@
 // GET /networks and /networks/{id} for a restricted caller: only the cluster networks that the caller may see, none of the engine's.
 
-import { isNodeLocal } from '../../../../api/node-local-network.ts'
+import { isNodeLocal } from '../../../../api/networks/node-local-network.ts'
 import { sees } from '../../../../api/rbac/rights.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { parseFilters } from '../../../../manager/control/filters.ts'

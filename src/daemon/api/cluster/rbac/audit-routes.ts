@@ -1,6 +1,6 @@
 // `GET /swarmd/audit` sends the audit log as JSON lines, oldest first. `POST` accepts records from a follower manager.
 
-import { type AuditRecord, type IdentifiedRecord, lineOf, OUTCOMES } from '../../../../api/audit.ts'
+import { type AuditRecord, type IdentifiedRecord, lineOf, OUTCOMES } from '../../../../api/cluster/audit.ts'
 import type { Audit } from '../../../../api/objects.ts'
 import { list, object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'

@@ -4,8 +4,8 @@
 import { LIMITS } from '../../../../api/limits.ts'
 import { hostOf } from '../../../../api/rbac/api-address.ts'
 import { exceptionsDecoder, exceptionsOf, stackJson } from '../../../../api/rbac/exceptions-json.ts'
+import { accessRequestDecoder } from '../../../../api/rbac/remote-access.ts'
 import { userSpecDecoder } from '../../../../api/rbac/user-json.ts'
-import { accessRequestDecoder } from '../../../../api/remote-access.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { allow, disallow } from '../../../../manager/control/users/change-exceptions.ts'
 import {

@@ -1,9 +1,9 @@
 // The requests of `swarmctl port-forward`. For each connection, a manager chooses a task of the service, and the task's node connects to the
 // port.
 
-import { standsForText } from '../../../../api/external-host.ts'
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import type { Service, Task } from '../../../../api/objects.ts'
+import { standsForText } from '../../../../api/services/external-host.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { requireConfined } from '../../../../manager/rbac/require-confined.ts'

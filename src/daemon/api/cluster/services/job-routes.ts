@@ -1,6 +1,6 @@
 // `/swarmd/jobs`: jobs, their schedules and their runs.
 
-import { userName } from '../../../../api/audit.ts'
+import { userName } from '../../../../api/cluster/audit.ts'
 import type { ControlContext } from '../../../../manager/control/context.ts'
 import { jobJson, jobSummaryJson } from '../../../../manager/control/services/job-json.ts'
 import { findJob, listJobs, pauseJob, resumeJob, runJob, stopJob } from '../../../../manager/control/services/jobs.ts'

@@ -1,6 +1,6 @@
 // Asks nodes about the bind sources, volumes and images of a stack that is not deployed yet, for the warnings of its plan.
 
-import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/bind-sources.ts'
+import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/mounts/bind-sources.ts'
 import type { Node } from '../../../../api/objects.ts'
 import type { BindSourceStates, Driver, Labels } from '../../../../api/spec.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'

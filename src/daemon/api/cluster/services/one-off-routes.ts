@@ -3,8 +3,8 @@
 
 import type { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
+import type { OneOffOutputJson, OneOffRequest } from '../../../../api/jobs/one-off.ts'
 import type { Task } from '../../../../api/objects.ts'
-import type { OneOffOutputJson, OneOffRequest } from '../../../../api/one-off.ts'
 import { flag, list, object, text, texts, uint32 } from '../../../../api/validation/decode.ts'
 import { mountDecoder } from '../../../../api/validation/service-decoder.ts'
 import { RecentMap } from '../../../../lib/collections/recent-map.ts'

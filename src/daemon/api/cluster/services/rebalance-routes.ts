@@ -1,6 +1,6 @@
 // `/swarmd/rebalance`: moves tasks of services to the nodes where the scheduler would place them now.
 
-import { rebalanceRequestDecoder } from '../../../../api/rebalance.ts'
+import { rebalanceRequestDecoder } from '../../../../api/responses/rebalance.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import {

@@ -3,7 +3,7 @@
 import { keptDigestWarning, withDeployedDigest } from '../../../../api/images/deployed-digest.ts'
 import type { Service } from '../../../../api/objects.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { parseFilters } from '../../../../manager/control/filters.ts'

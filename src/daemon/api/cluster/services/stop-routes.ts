@@ -1,6 +1,6 @@
 // The requests of `compose stop`, `kill` and `start`.
 
-import { MAX_STOP_SECONDS } from '../../../../api/stop-timeout.ts'
+import { MAX_STOP_SECONDS } from '../../../../api/projects/stop-timeout.ts'
 import { invalidArgument } from '../../../../api/validation/refusal.ts'
 import { startService, stopService } from '../../../../manager/control/services/stop-service.ts'
 import { parameter, sendEmpty } from '../../http/call.ts'

@@ -1,6 +1,6 @@
 // /swarmd/channels: where the cluster sends notifications.
 
-import { channelJson, channelSpecDecoder, muteDecoder, type TestJson } from '../../../../api/channel-json.ts'
+import { channelJson, channelSpecDecoder, muteDecoder, type TestJson } from '../../../../api/responses/channel-json.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { createChannel, muteChannel, removeChannel, testChannel } from '../../../../manager/control/cluster/channels.ts'
 import { httpSender } from '../../../notify/http-sender.ts'

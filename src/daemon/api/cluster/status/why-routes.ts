@@ -1,7 +1,7 @@
 // `GET /swarmd/why`: explains the state of a task, a service or a node.
 
+import type { WhyKind } from '../../../../api/observe/why.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
-import type { WhyKind } from '../../../../api/why.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
 import { needsMap, why } from '../../../../manager/control/why/why.ts'
 import { whySubject } from '../../../../manager/control/why/why-subject.ts'

@@ -1,7 +1,7 @@
 // Makes `swarm leave` and `node rm` wait for volumes that are being moved. The wait runs on the node that has the client's connection, so
 // it survives a change of the leader and the time limit of forwarded requests, and it ends when the client disconnects.
 
-import { type BlockerJson, lastingBlockers } from '../../../../api/retirement.ts'
+import { type BlockerJson, lastingBlockers } from '../../../../api/volumes/retirement.ts'
 import { unlessAborted } from '../../../../lib/async/scope.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'

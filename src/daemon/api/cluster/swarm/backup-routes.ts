@@ -1,7 +1,7 @@
 // The routes for backups and for recovery from them. A backup is the state of the whole cluster. It contains secrets, so it is sent only
 // encrypted, for the recipient in the request.
 
-import { MAX_BACKUP_BYTES, packBackup, packNestedBackup, readBackup } from '../../../../api/backup-archive.ts'
+import { MAX_BACKUP_BYTES, packBackup, packNestedBackup, readBackup } from '../../../../api/kinds/backup-archive.ts'
 import { object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { Mutex } from '../../../../lib/async/mutex.ts'

@@ -1,14 +1,14 @@
 // The requests that take a node out of the cluster: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
+import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import {
   type BlockerJson,
   blockersText,
   NOTES_HEADER,
   type NodeRemovalJson,
   retirementRefusal,
-} from '../../../../api/retirement.ts'
-import { isFolder } from '../../../../api/stored-folders.ts'
+} from '../../../../api/volumes/retirement.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
 import { drainOf } from '../../../../manager/control/cluster/drain.ts'

@@ -1,7 +1,7 @@
 // /swarm: this node's membership, and the cluster's settings. retirement-routes.ts has /swarm/leave.
 
-import { DEFAULT_ADDRESS_POOL, swarmSpecWithDefaults } from '../../../../api/defaults.ts'
-import { validateInit, validateJoin } from '../../../../api/object-checks.ts'
+import { DEFAULT_ADDRESS_POOL, swarmSpecWithDefaults } from '../../../../api/validation/defaults.ts'
+import { validateInit, validateJoin } from '../../../../api/validation/object-checks.ts'
 import {
   initDecoder,
   joinDecoder,

@@ -1,8 +1,8 @@
 // Docker's GET /volumes and /volumes/{name}. The engine answers an admin. A restricted caller gets the volumes of the caller's stacks from
 // the store, one entry for each name, whichever nodes have it.
 
+import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../../api/objects.ts'
-import { isFolder } from '../../../../api/stored-folders.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'

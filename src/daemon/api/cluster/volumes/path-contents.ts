@@ -1,7 +1,7 @@
 // Finds which nodes have data at an absolute path, and how much. A project's first `up` uses this to start where its data is.
 
 import { stat } from 'node:fs/promises'
-import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/bind-sources.ts'
+import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/mounts/bind-sources.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import type { PathContentsJson } from '../../../../api/volumes/json.ts'
 import { withinTime } from '../../../../lib/async/within-time.ts'

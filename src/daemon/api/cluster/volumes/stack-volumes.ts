@@ -1,7 +1,7 @@
 // `DELETE /swarmd/stacks/{name}/volumes`: removes a stack's volumes on all nodes, with their records and copies.
 
 import type { Node } from '../../../../api/objects.ts'
-import { STACK_LABEL } from '../../../../api/stack-plan.ts'
+import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { forgetVolume } from '../../../../manager/control/volumes/volume-maintenance.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'

@@ -1,9 +1,9 @@
 // A volume's files, for `volume backup`, `volume restore`, and the fills and edits of `up`. A manager finds the volume's node and passes the
 // request on to `/swarmd/node-volumes` there.
 
-import { isVolumeName } from '../../../../api/data-mounts.ts'
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import { LIMITS } from '../../../../api/limits.ts'
+import { isVolumeName } from '../../../../api/mounts/data-mounts.ts'
 import type { Volume } from '../../../../api/objects.ts'
 import type { Labels } from '../../../../api/spec.ts'
 import {

@@ -1,6 +1,6 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
-import type { LeftDataJson } from '../../../../api/left-data.ts'
+import type { LeftDataJson } from '../../../../api/projects/left-data.ts'
 import { flag, labels, list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'

@@ -1,9 +1,0 @@
-import { preStartSteps } from '../hooks/pre-start.ts'
-import type { ServiceSpec } from '../spec.ts'
-
-/** The images that a service's spec names: its own, and those of its `pre_start` steps. */
-export function imagesOfSpec({ Labels, TaskTemplate }: ServiceSpec): readonly string[] {
-  return [TaskTemplate?.ContainerSpec?.Image, ...preStartSteps(Labels).map(({ image }) => image)].flatMap(
-    (image) => image || [],
-  )
-}

@@ -1,0 +1,110 @@
+// Maps the error codes of all layers to the HTTP statuses that Docker uses.
+
+import { errorCode } from '../../lib/errors.ts'
+import { REPOSITORY_STATUS } from '../backups/repository-errors.ts'
+
+const STATUS: Readonly<Record<string, number>> = {
+  // codes of the API
+  INVALID_JSON: 400,
+  INVALID_PARAMETER: 400,
+  CLIENT_VERSION: 400,
+  BODY_TOO_LARGE: 413,
+  PAGE_NOT_FOUND: 404,
+  NO_SUCH_OBJECT: 404,
+  RAFT_SNAPSHOT_UNKNOWN: 404,
+  AMBIGUOUS: 400,
+  FORBIDDEN: 403,
+  CONFLICT: 409,
+  TOO_MANY_REQUESTS: 429,
+  ENGINE_UNREACHABLE: 503,
+  ENGINE_IN_SWARM_MODE: 503,
+  ENGINE_TOO_OLD: 503,
+  ENGINE_UNAVAILABLE: 503,
+  // codes of managers, with the names of gRPC codes
+  INVALID_ARGUMENT: 400,
+  FAILED_PRECONDITION: 400,
+  NOT_FOUND: 404,
+  ALREADY_EXISTS: 409,
+  PERMISSION_DENIED: 403,
+  UNIMPLEMENTED: 501,
+  UNAVAILABLE: 503,
+  UNKNOWN: 500,
+  RESOURCE_EXHAUSTED: 507,
+  ENCRYPTION_UNAVAILABLE: 503,
+  ROTATION_UNDER_WAY: 409,
+  // errors of the store; they reach the client unless a handler replaces them by its own error
+  OUT_OF_SEQUENCE: 500,
+  EXISTS: 409,
+  NAME_CONFLICT: 409,
+  PORT_CONFLICT: 400,
+  ADDRESS_CONFLICT: 409,
+  VNI_CONFLICT: 409,
+  NODE_NUMBER_CONFLICT: 409,
+  RESOURCES_CONFLICT: 409,
+  IN_USE: 400,
+  FEATURE_LEVEL: 501,
+  MALFORMED: 400,
+  TRANSACTION_TOO_LARGE: 413,
+  // membership of this node in a cluster
+  NOT_IN_SWARM: 503,
+  NOT_MANAGER: 503,
+  SWARM_EXISTS: 503,
+  SWARM_LOCKED: 503,
+  JOIN_TIMEOUT: 503,
+  NODE_REMOVED: 503,
+  MEMBER_REMOVED: 503,
+  NODE_FORBIDDEN: 403,
+  NOT_LOCKED: 409,
+  INVALID_UNLOCK_KEY: 401,
+  MANAGER_KNOWN: 409,
+  // volumes
+  VOLUME_MISSING: 404,
+  VOLUME_DISK_FULL: 507,
+  WRITERS_CHANGED: 409,
+  // backups
+  BACKUP_DAMAGED: 400,
+  BACKUP_NEWER: 400,
+  BACKUP_TOO_LARGE: 507,
+  ...REPOSITORY_STATUS,
+  // consensus
+  NOT_LEADER: 503,
+  NO_LEADER: 503,
+  PROPOSAL_DROPPED: 503,
+  PROPOSAL_UNKNOWN: 503,
+  PROPOSAL_QUEUE_FULL: 503,
+  // identity: tokens, certificates, addresses
+  INVALID_JOIN_TOKEN: 400,
+  ROOT_MISMATCH: 400,
+  REQUEST_INVALID: 400,
+  INVALID_ADDRESS: 400,
+  CERTIFICATE_INVALID: 500,
+  IDENTITY_UNREADABLE: 500,
+  CLUSTER_FULL: 409,
+  NO_CLUSTER: 503,
+  NO_MANAGER: 503,
+  NO_ROOT_KEY: 503,
+  EXTERNAL_CA: 503,
+  LISTEN_FAILED: 500,
+  PROPOSAL_TOO_LARGE: 413,
+  RAFT_NOT_RUNNING: 503,
+  MEMBERSHIP_CHANGE_PENDING: 503,
+  MEMBER_UNREACHABLE: 503,
+  // connections between nodes
+  CONNECTION_LOST: 503,
+  CONNECTION_ABORTED: 503,
+  CONNECTION_REFUSED: 503,
+  CONNECTION_TIMEOUT: 503,
+  CONNECTION_UNTRUSTED: 503,
+  CONNECTION_FORBIDDEN: 403,
+  CONNECTION_CLOSED: 503,
+  CONNECTION_FULL: 503,
+  NODE_UNREACHABLE: 503,
+  STREAM_TIMEOUT: 503,
+  STREAM_LOST: 503,
+}
+
+/** The HTTP status for any thrown value; 500 if the value has no code, or a code that is not in the table. */
+export function httpStatus(error: unknown): number {
+  const code = errorCode(error)
+  return (code === undefined ? undefined : STATUS[code]) ?? 500
+}
