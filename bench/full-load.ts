@@ -10,7 +10,7 @@ import { Cluster } from '../test/e2e/support/cluster.ts'
 import { electionsSince, markLogs } from '../test/e2e/support/raft-log.ts'
 import { killAllAtOnce, running, settled } from '../test/e2e/support/workload.ts'
 import { startWriters, whatWasSeen } from '../test/e2e/support/writers.ts'
-import { seconds } from '../test/soak/seconds.ts'
+import { seconds } from '../test/soak/support/seconds.ts'
 
 const WAIT_MS = 600_000
 const SERVICE = 'soak'

@@ -172,7 +172,7 @@ lab_programs() {
     have docker-registry || need_unpacked docker-registry docker-registry
     have nginx || need_unpacked nginx nginx
     have caddy || need_unpacked caddy caddy # 2.6, the oldest that a user may set
-    # conda-forge lacks the proxy's default, 2.11.3. test/soak/proxy-image.test.ts runs a later one.
+    # conda-forge lacks the proxy's default, 2.11.3. test/soak/proxy/proxy-image.test.ts runs a later one.
     from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
   fi
   if [ -n "$release_check" ]; then

@@ -212,10 +212,10 @@ t.test('each suite has its files, and the soak starts with the simulated ones an
 })
 
 t.test('the gate runs only its files of both long suites, and their passes count for those', PATIENT, async (t) => {
-  const root = project(t, { 'soak/ledger': PASSES, 'soak/other': PASSES, 'release-check/packages': PASSES })
+  const root = project(t, { 'soak/volumes/ledger': PASSES, 'soak/other': PASSES, 'release-check/packages': PASSES })
   const passing = async (suite: 'gate' | 'soak') =>
     (await output({ root, suites: [suite], demandsAll: true })).match(/(?<=^ok +build\/test\/)[^.]+/gm)?.toSorted()
-  t.same(await passing('gate'), ['release-check/packages', 'soak/ledger'])
+  t.same(await passing('gate'), ['release-check/packages', 'soak/volumes/ledger'])
   t.same(await passing('soak'), ['soak/other'])
   t.same(
     testFiles(projectRoot, ['gate']).map(shortName),
@@ -320,7 +320,7 @@ t.test('only a change of what a file runs voids its pass', async (t) => {
     'build/test/support/load.js': '',
   }
   const root = project(t, {
-    'soak/hosts': "import '../support/writers.js'",
+    'soak/failures/hosts': "import '../support/writers.js'",
     'soak/sim-cases': "import { help } from '../../src/api/rule.js'",
   })
   const tests = testFiles(write(root, files), ['soak'])

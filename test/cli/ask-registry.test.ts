@@ -1,5 +1,5 @@
 // How swarmctl asks a registry for a deployer: logins, redirects, certificates and limits. Every host name leads to a server of this file.
-// soak/deployer-digests has the real registry, beside an engine.
+// soak/images/deployer-digests has the real registry, beside an engine.
 
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'

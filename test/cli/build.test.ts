@@ -1,4 +1,4 @@
-// What `--build` makes of a Compose file before docker runs, and the names of built images. test/soak/build.test.ts runs the builds.
+// What `--build` makes of a Compose file before docker runs, and the names of built images. test/soak/images/build.test.ts runs the builds.
 
 import { chmodSync, closeSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

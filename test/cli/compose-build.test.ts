@@ -1,4 +1,4 @@
-// Which flags `compose build` gives to docker. soak/compose-tools.test.ts shows that the next `up` deploys its images.
+// Which flags `compose build` gives to docker. soak/projects/compose-tools.test.ts shows that the next `up` deploys its images.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

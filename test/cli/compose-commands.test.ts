@@ -1,4 +1,4 @@
-// `swarmctl compose` against swarmd's API with a real store. soak/compose-twin.test.ts runs it beside Docker Compose.
+// `swarmctl compose` against swarmd's API with a real store. soak/projects/compose-twin.test.ts runs it beside Docker Compose.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'

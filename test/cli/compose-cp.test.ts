@@ -1,4 +1,4 @@
-// What `compose cp` writes on this machine, and when it refuses a container that has ended. soak/compose-tools.test.ts compares its
+// What `compose cp` writes on this machine, and when it refuses a container that has ended. soak/projects/compose-tools.test.ts compares its
 // paths with Docker Compose's.
 
 import { lstatSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'

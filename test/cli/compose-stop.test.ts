@@ -1,4 +1,4 @@
-// `swarmctl compose stop`, `start` and `rm` against swarmd's API with a real store. soak/compose-twin.test.ts runs them with containers.
+// `swarmctl compose stop`, `start` and `rm` against swarmd's API with a real store. soak/projects/compose-twin.test.ts runs them with containers.
 
 import t from 'tap'
 import { aNode, aTask } from '../support/objects.ts'

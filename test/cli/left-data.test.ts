@@ -1,4 +1,4 @@
-// `up` names the data that a new volume may have been meant to hold. soak/move-in.test.ts types the advice on real nodes.
+// `up` names the data that a new volume may have been meant to hold. soak/projects/move-in.test.ts types the advice on real nodes.
 
 import { rmSync } from 'node:fs'
 import t, { type Test } from 'tap'

@@ -1,5 +1,5 @@
 // `service create` and `service update` send the same requests as the docker CLI. golden/ has the requests and errors of docker 28.2.2 for
-// the command lines in service-cases.ts. test/soak/cli-requests.test.ts records them again.
+// the command lines in service-cases.ts. test/soak/compatibility/cli-requests.test.ts records them again.
 
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

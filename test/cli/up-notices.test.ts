@@ -1,4 +1,4 @@
-// What `swarmctl up` tells a newcomer. soak/move-in-notices.test.ts has what needs Compose or running tasks.
+// What `swarmctl up` tells a newcomer. soak/projects/move-in-notices.test.ts has what needs Compose or running tasks.
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
 import { symlinkSync } from 'node:fs'

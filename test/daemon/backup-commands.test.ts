@@ -1,4 +1,4 @@
-// `swarmctl backup init`, `run`, `ls` and `off` before the API of one manager. The real restic is in e2e/volumes and soak/backup-faults.
+// `swarmctl backup init`, `run`, `ls` and `off` before the API of one manager. The real restic is in e2e/volumes and soak/backups/backup-faults.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

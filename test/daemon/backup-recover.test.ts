@@ -1,4 +1,4 @@
-// Which states and images of a repository `backup recover` accepts. test/soak/recovery.test.ts reads them with restic.
+// Which states and images of a repository `backup recover` accepts. test/soak/backups/recovery.test.ts reads them with restic.
 
 import t from 'tap'
 import { newAgeKey } from '../../src/lib/crypto/age-file.ts'

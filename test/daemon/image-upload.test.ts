@@ -1,4 +1,4 @@
-// What of a built image's upload reaches the engine. test/soak/build.test.ts loads such archives into real engines.
+// What of a built image's upload reaches the engine. test/soak/images/build.test.ts loads such archives into real engines.
 
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'

@@ -1,4 +1,4 @@
-// When the images that two engines have under one tag count as different. soak/deployment-warnings.test.ts asks real engines.
+// When the images that two engines have under one tag count as different. soak/deployments/deployment-warnings.test.ts asks real engines.
 
 import t from 'tap'
 import { mixedImageWarnings } from '../../src/daemon/api/cluster/services/mixed-images.ts'

@@ -1,5 +1,5 @@
 // The nodes free the names of removed networks when a manager sends them /swarmd/network-parts.
-// soak/network-names.test.ts shows it with real engines and Compose.
+// soak/networks/network-names.test.ts shows it with real engines and Compose.
 
 import { createServer } from 'node:http'
 import t, { type Test } from 'tap'

@@ -1,5 +1,5 @@
 // The leader's loops, the API and `swarmctl route renew` with two real ACME servers. Debian 12's Pebble has no renewal
-// information; test/soak/acme-renewal.test.ts runs this file with a newer one.
+// information; test/soak/proxy/acme-renewal.test.ts runs this file with a newer one.
 
 import { setTimeout } from 'node:timers/promises'
 import t, { type Test } from 'tap'
@@ -144,7 +144,7 @@ quickTest('route renew refuses a host without a route', async (t) => {
   t.match(await swarmctl('route', 'renew', 'x.test'), { code: 1, stderr: 'no https route has the host x.test' })
 })
 
-// soak/acme-renewal.test.ts fails unless this case runs with its server.
+// soak/proxy/acme-renewal.test.ts fails unless this case runs with its server.
 if (open.hasRenewalInfo)
   soakTest('the server moves a renewal, and the order names the certificate that it replaces', movesRenewal)
 

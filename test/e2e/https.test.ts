@@ -1,5 +1,5 @@
 // Routes on real hosts with a real Caddy: one label gives HTTPS on every node, each option does what it says, and a
-// second Caddy issues a certificate as an ACME server. test/soak/https.test.ts has faults, load and a browser.
+// second Caddy issues a certificate as an ACME server. test/soak/proxy/https.test.ts has faults, load and a browser.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

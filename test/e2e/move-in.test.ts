@@ -1,4 +1,4 @@
-// A project that Docker Compose has run on a node goes on in the cluster with all its data, and can go back. soak/move-in.test.ts has the
+// A project that Docker Compose has run on a node goes on in the cluster with all its data, and can go back. soak/projects/move-in.test.ts has the
 // other ways.
 
 import t, { type Test } from 'tap'

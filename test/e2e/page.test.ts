@@ -1,4 +1,4 @@
-// The page of `swarmctl ui` in headless Chromium, on real containers. soak/page has faults, all actions, ssh and TLS.
+// The page of `swarmctl ui` in headless Chromium, on real containers. soak/monitoring/page has faults, all actions, ssh and TLS.
 
 import t from 'tap'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'

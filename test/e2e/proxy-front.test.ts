@@ -1,4 +1,4 @@
-// The real Caddy behind a CDN or load balancer. test/soak/front.test.ts has HAProxy in front of a cluster.
+// The real Caddy behind a CDN or load balancer. test/soak/proxy/front.test.ts has HAProxy in front of a cluster.
 
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'

@@ -1,5 +1,5 @@
 // The task and the client get through our proxy what they get through Traefik, except for the documented differences.
-// test/soak/proxy-twin.test.ts records Traefik.
+// test/soak/proxy/proxy-twin.test.ts records Traefik.
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'

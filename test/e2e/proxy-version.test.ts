@@ -1,4 +1,4 @@
-// What must hold with each version of the real Caddy. test/soak/proxy-image.test.ts runs this file with Debian sid's.
+// What must hold with each version of the real Caddy. test/soak/proxy/proxy-image.test.ts runs this file with Debian sid's.
 
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'

@@ -382,7 +382,7 @@ quickTest('project files keep their owners and modes, can be run, and are writab
   )
   const secrets = [makeSecret('s1', pack.slice(0, 50)), makeSecret('s2', pack.slice(50))]
   const [spec, execRoot] = [shell('', { Secrets }), t.testdir()]
-  // The engine of this file has its own mounts and would not see the task's, so soak/project-files starts the containers.
+  // The engine of this file has its own mounts and would not see the task's, so soak/projects/project-files starts the containers.
   const files = new TaskFiles(execRoot)
   try {
     const resolved = makeResolvedTask(taskOf(spec), { secrets })

@@ -1,4 +1,4 @@
-// Each of our parsers reads or refuses damaged and swollen inputs, with bounded work and memory. soak/parsers.test.ts tries more and larger ones.
+// Each of our parsers reads or refuses damaged and swollen inputs, with bounded work and memory. soak/security/parsers.test.ts tries more and larger ones.
 
 import t from 'tap'
 import { quickOrFull } from '../support/soak.ts'

@@ -1,4 +1,4 @@
-// Backups, restores and recoveries of the folders of bind mounts, on the real store and controllers. Real folders are in soak/binds.
+// Backups, restores and recoveries of the folders of bind mounts, on the real store and controllers. Real folders are in soak/volumes/binds.
 
 import t, { type Test } from 'tap'
 import type { BackupRun } from '../../src/api/backups/records.ts'

@@ -1,4 +1,4 @@
-// The hint about kept data with writes that its replacement lacks. test/soak/volume-copies.test.ts shows it with a real resume.
+// The hint about kept data with writes that its replacement lacks. test/soak/volumes/volume-copies.test.ts shows it with a real resume.
 
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'

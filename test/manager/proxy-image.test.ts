@@ -1,4 +1,4 @@
-// A change of the proxy's image on virtual time, and what is said about its version. test/soak/proxy-image.test.ts has real proxies.
+// A change of the proxy's image on virtual time, and what is said about its version. test/soak/proxy/proxy-image.test.ts has real proxies.
 
 import t, { type Test } from 'tap'
 import { faultyProtocols, knownChanges } from '../../src/api/http/caddy-versions.ts'

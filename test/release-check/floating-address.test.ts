@@ -3,7 +3,7 @@
 import t from 'tap'
 import { DebianLab } from '../../lab/debian-lab.ts'
 import type { DebianMachine } from '../../lab/debian-machine.ts'
-import { blocksOf } from '../soak/guide-reader.ts'
+import { blocksOf } from '../soak/support/guide-reader.ts'
 import { HOST, LIMIT_MS, noteLosses, noteTime, SHOWN_SUBNET, ShopCluster, type, until } from './shop-cluster.ts'
 
 t.setTimeout(2 * LIMIT_MS)

@@ -1,9 +1,9 @@
-// The units of docs/guides/from-git.md under systemd, with an encrypted secret. soak/from-git.test.ts has their other cases.
+// The units of docs/guides/from-git.md under systemd, with an encrypted secret. soak/deployments/from-git.test.ts has their other cases.
 
 import t from 'tap'
 import { DebianLab } from '../../lab/debian-lab.ts'
 import { must } from '../../lab/run.ts'
-import { blocksOf } from '../soak/guide-reader.ts'
+import { blocksOf } from '../soak/support/guide-reader.ts'
 import { LIMIT_MS, type, until } from './shop-cluster.ts'
 
 const PROJECT = `services:

@@ -7,7 +7,7 @@ import t from 'tap'
 import { DebianLab } from '../../lab/debian-lab.ts'
 import { clientAddress, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
-import { blocksOf } from '../soak/guide-reader.ts'
+import { blocksOf } from '../soak/support/guide-reader.ts'
 import { LAST_RELEASE } from '../support/released-build.ts'
 import { HOST, LIMIT_MS, noteLosses, SHOWN_SUBNET, ShopCluster, type, until } from './shop-cluster.ts'
 

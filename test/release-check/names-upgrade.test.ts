@@ -1,4 +1,4 @@
-// Names inside containers through an upgrade from 0.2.0, on an old and a new engine. ENGINES as in soak/twin.test.ts.
+// Names inside containers through an upgrade from 0.2.0, on an old and a new engine. ENGINES as in soak/compatibility/twin.test.ts.
 
 import { join } from 'node:path'
 import t from 'tap'

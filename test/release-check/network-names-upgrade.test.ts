@@ -7,7 +7,7 @@ import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { ComposeInstallation } from '../e2e/support/compose-installation.ts'
 import { ASK_WEB, NAMES, twoNetworks, UP } from '../e2e/support/two-networks.ts'
-import { ownLab } from '../soak/own-lab.ts'
+import { ownLab } from '../soak/support/own-lab.ts'
 import { releasedBuild } from '../support/released-build.ts'
 
 const lab = await ownLab(t, { workers: 2 })

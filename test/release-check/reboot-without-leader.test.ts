@@ -1,5 +1,5 @@
 // `reboot` on Debian workers while their only manager is off. systemd stops swarmd, the engine and its containers in order, and none of
-// that counts as a stop by hand. test/soak/power-cut.test.ts has the same site in a power cut.
+// that counts as a stop by hand. test/soak/failures/power-cut.test.ts has the same site in a power cut.
 // Runs alone: beside other labs, the engines need more than the 30 s in which the site must answer.
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import type { DebianMachine } from '../../lab/debian-machine.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
-import { OrderSite } from '../soak/order-site.ts'
+import { OrderSite } from '../soak/backups/order-site.ts'
 
 const LIMIT_MS = 900_000
 const SERVES_WITHIN_MS = 30_000

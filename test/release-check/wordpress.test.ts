@@ -9,7 +9,7 @@ import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { ComposeInstallation, WITHOUT_COMPOSE } from '../e2e/support/compose-installation.ts'
-import { ownLab } from '../soak/own-lab.ts'
+import { ownLab } from '../soak/support/own-lab.ts'
 
 const WAIT_MS = 600_000
 const UPLOAD = 'a file that a reader has uploaded'

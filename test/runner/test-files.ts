@@ -74,8 +74,8 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
 /** The longest labs of `make test` and `make gate`. A fresh clone has no recorded times, and would end with one of them running alone. */
 const LONGEST: readonly string[] = [
   'e2e/volumes',
-  'soak/ledger',
-  'soak/recovery',
+  'soak/volumes/ledger',
+  'soak/backups/recovery',
   'release-check/packages',
   'release-check/rolling',
   'release-check/upgrade-in-update',

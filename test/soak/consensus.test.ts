@@ -12,7 +12,7 @@ import { electionsSince, linesSince, markLogs } from '../e2e/support/raft-log.ts
 import { settled, taskContainers, tasksOf, wantedTasks } from '../e2e/support/workload.ts'
 import { startWriters, storedSecrets, type Writers, whatWasSeen } from '../e2e/support/writers.ts'
 import { withFakeTime } from '../support/faketime.ts'
-import { seconds } from './seconds.ts'
+import { seconds } from './support/seconds.ts'
 
 const WAIT_MS = 120_000
 const SERVICE = 'consensus-web'

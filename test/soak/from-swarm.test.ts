@@ -175,7 +175,7 @@ class Gaps {
   readonly #child
   readonly #lines: AsyncIterator<string>
   constructor(pages: readonly (readonly string[])[]) {
-    const program = join(import.meta.dirname, 'answer-gaps.js')
+    const program = join(import.meta.dirname, 'support/answer-gaps.js')
     const urls = pages.map((each) => each.join())
     const [command = '', ...args] = lab.clientArgv([process.execPath, program, ...urls])
     this.#child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })

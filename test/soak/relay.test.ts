@@ -9,7 +9,7 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { taskContainers } from '../e2e/support/workload.ts'
-import { sampler } from './sampler.ts'
+import { sampler } from './support/sampler.ts'
 
 const WAIT_MS = 120_000
 const name = 'e2erelay'

@@ -11,7 +11,7 @@ import { Cluster } from '../e2e/support/cluster.ts'
 import { ask, startLoad } from '../e2e/support/outside.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 import { running, type TaskJson, taskContainers, tasksOf, wantedTasks } from '../e2e/support/workload.ts'
-import { sampler } from './sampler.ts'
+import { sampler } from './support/sampler.ts'
 
 const WAIT_MS = 180_000
 const PORT = 8080

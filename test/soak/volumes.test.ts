@@ -9,7 +9,7 @@ import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { useXfs, VolumeLab } from '../e2e/support/volume-lab.ts'
-import { ownCluster } from './own-lab.ts'
+import { ownCluster } from './support/own-lab.ts'
 
 const seed = Number(process.env.SEED ?? 1)
 const rounds = Number(process.env.ROUNDS ?? 3)
@@ -46,7 +46,7 @@ await sql('create extension amcheck; create table rows (id int primary key, fill
 const acknowledged = new Map<number, number>()
 const program = [
   process.execPath,
-  `${import.meta.dirname}/transactions-program.js`,
+  `${import.meta.dirname}/support/transactions-program.js`,
   ...hosts.map(({ address }) => address),
 ]
 const [command = '', ...args] = cluster.lab.clientArgv(program)

@@ -1,4 +1,4 @@
-// What some of the twin's containers have seen on Docker's Swarm. `RECORD=1 node build/test/soak/twin.test.js` writes it anew.
+// What some of the twin's containers have seen on Docker's Swarm. `RECORD=1 node build/test/soak/compatibility/twin.test.js` writes it anew.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-// How a worker fetches images ahead of an update. test/soak/registry-outage.test.ts does it with real engines.
+// How a worker fetches images ahead of an update. test/soak/images/registry-outage.test.ts does it with real engines.
 
 import t from 'tap'
 import type { NextImage } from '../../src/api/images/next-image.ts'

@@ -1,4 +1,4 @@
-// Pulls of images, and the way to a peer when they fail. A small server implements this part of the engine's API, so that the tests decide when a pull ends. test/soak/registry.test.ts
+// Pulls of images, and the way to a peer when they fail. A small server implements this part of the engine's API, so that the tests decide when a pull ends. test/soak/images/registry.test.ts
 // uses a real registry.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'

@@ -1,4 +1,4 @@
-// Reads usage from folders that are laid out as the kernel's are, for both versions of cgroups and both drivers. test/soak/stats.test.ts
+// Reads usage from folders that are laid out as the kernel's are, for both versions of cgroups and both drivers. test/soak/monitoring/stats.test.ts
 // compares the figures with those of a real engine.
 
 import { linkSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
