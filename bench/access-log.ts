@@ -11,7 +11,7 @@ import { RequestCounter } from '../src/worker/proxy/request-counter.ts'
 import { labelSites } from '../test/support/label-sites.ts'
 import { enterOwnNetwork } from '../test/support/own-network.ts'
 import { realProxy } from '../test/support/real-proxy.ts'
-import { proxyLoad } from './proxy-load.ts'
+import { proxyLoad } from './proxy/proxy-load.ts'
 
 enterOwnNetwork()
 t.setTimeout(900_000)

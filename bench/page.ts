@@ -6,8 +6,8 @@ import { Lab } from '../lab/lab.ts'
 import { Cluster } from '../test/e2e/support/cluster.ts'
 import { Browser } from '../test/support/browser.ts'
 import { startUi } from '../test/support/start-ui.ts'
-import { Crowd } from './crowd.ts'
-import { serviceSpec } from './services.ts'
+import { Crowd } from './managers/crowd.ts'
+import { serviceSpec } from './support/services.ts'
 
 const NAME = 'e2epagebench'
 const WAIT_MS = 300_000

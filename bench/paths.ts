@@ -1,4 +1,4 @@
-// What a host's paths cost the proxy, apart from what its options cost. The last host is the one with four paths of bench/routes.ts.
+// What a host's paths cost the proxy, apart from what its options cost. The last host is the one with four paths of bench/proxy/routes.ts.
 // Prints Caddy's CPU time for a request and the rate, each also as a ratio to the first line. REQUESTS in each round, and ROUNDS.
 //   node build/bench/paths.js
 
@@ -6,8 +6,8 @@ import t from 'tap'
 import type { Services } from '../test/support/label-sites.ts'
 import { enterOwnNetwork } from '../test/support/own-network.ts'
 import { realProxy } from '../test/support/real-proxy.ts'
-import { proxyLoad } from './proxy-load.ts'
-import { SPLIT_SITE } from './route-peers.ts'
+import { proxyLoad } from './proxy/proxy-load.ts'
+import { SPLIT_SITE } from './proxy/route-peers.ts'
 
 enterOwnNetwork()
 t.setTimeout(900_000)

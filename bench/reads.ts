@@ -20,7 +20,7 @@ import type * as Releases from '../src/manager/releases/release-controller.ts'
 import type * as Scheduling from '../src/manager/scheduler/scheduler.ts'
 import type * as Storing from '../src/manager/store/store.ts'
 import type * as Ties from '../src/manager/volumes/volume-ties.ts'
-import { filledCluster, NOW_MS as nowMs, RELEASED_STACK, SHAPES } from './filled-cluster.ts'
+import { filledCluster, NOW_MS as nowMs, RELEASED_STACK, SHAPES } from './managers/filled-cluster.ts'
 
 type Read = () => unknown
 

@@ -1,7 +1,7 @@
 // What the bench's simulated workers keep of their messages.
 
 import t from 'tap'
-import { thinned } from '../../bench/thinning-dialer.ts'
+import { thinned } from '../../bench/managers/thinning-dialer.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { encodeAssignments, itemOf } from '../../src/manager/dispatcher/assignments-frame.ts'
 

@@ -3,7 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { Crowd } from '../../../bench/crowd.ts'
+import { Crowd } from '../../../bench/managers/crowd.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import type { NetworkCheckJson } from '../../../src/api/networks/network-check.ts'
 import { SMALL_UP_TO } from '../../../src/manager/dispatcher/peer-directory.ts'
