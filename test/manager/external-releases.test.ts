@@ -2,10 +2,10 @@
 
 import t from 'tap'
 import { externalHost } from '../../src/api/services/external-host.ts'
-import { rollbackWarning } from '../../src/api/services/external-rollback.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { movingOut } from '../../src/manager/releases/moving-out.ts'
 import { servingHost } from '../../src/manager/tasks/external.ts'
+import { rollbackWarning } from '../../src/manager/tasks/external-rollback.ts'
 import { hasEndpoints } from '../../src/manager/tasks/serving.ts'
 import { aNetwork } from '../support/objects.ts'
 import { after, ReleasedStack, shopService } from './support/released-stack.ts'

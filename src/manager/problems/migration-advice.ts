@@ -1,9 +1,9 @@
 // A rollback is the usual remedy for a version that does not listen, but it would start the old one on half-migrated data.
 
 import type { Service } from '../../api/objects.ts'
-import { withRollbackWarning } from '../../api/services/external-rollback.ts'
 import { isClosed } from '../../api/tasks/listening.ts'
 import type { StoreView } from '../store/types.ts'
+import { withRollbackWarning } from '../tasks/external-rollback.ts'
 import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
 import { isLive } from '../tasks/slots.ts'
 import { command, type Finding } from './problem.ts'

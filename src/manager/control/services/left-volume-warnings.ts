@@ -2,10 +2,10 @@
 // `swarmctl stack deploy` refuses to replace a volume of `up`.
 
 import { leftByUpdate } from '../../../api/projects/left-project-volumes.ts'
-import { rollbackWarning } from '../../../api/services/external-rollback.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { StoreView } from '../../store/types.ts'
+import { rollbackWarning } from '../../tasks/external-rollback.ts'
 
 export function leftVolumeWarnings(view: StoreView, spec: ServiceSpec, before: ServiceSpec): readonly string[] {
   const volumes = placesOf(before).flatMap(({ source }) => view.volumesNamed(source).map((volume) => volume.spec))

@@ -1,8 +1,8 @@
 // The warning that goes with every advice to roll back, if the rollback would lead a service's names to other data.
 
+import { externalHost } from '../../api/services/external-host.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import type { ServiceSpec } from '../spec.ts'
-import { externalHost } from './external-host.ts'
 
 const MAX_NAMED = 3
 
