@@ -23,7 +23,18 @@ import { volumeBlockers } from '../../src/manager/volumes/removal/retirement.ts'
 import { aRepository } from '../support/objects.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
-import { COPIED, DATA, keep, places, record, spec, start, waitText } from './support/volume-cluster.ts'
+import {
+  COPIED,
+  DATA,
+  keep,
+  places,
+  record,
+  report,
+  reportWithCopies,
+  spec,
+  start,
+  waitText,
+} from './support/volume-cluster.ts'
 
 const LOG: MountSpec = { Type: 'volume', Source: 'log', Target: '/log' }
 const RESTORE = 'backup restore n1/data'
@@ -295,6 +306,42 @@ t.test("a task's text names no volume that only another service has", async (t) 
     updated(record(c, 'n1', 'log'), { backup: backup(at(30)) }),
   ])
   t.same(commandsIn(remediesFor(c.store, record(c), c.clock.wallMs()).join()), [EMPTY])
+})
+
+const NO_FILES = { isEmpty: true, sizeBytes: 0 }
+
+t.test('a volume that a new node has without files is named, and is not taken for the data', async (t) => {
+  for (const before of [{ sizeBytes: 9 }, { sizeBytes: 0, mayBeFilled: true }]) {
+    const c = await lose(t, { presence: 'present', stamp: 's1', ...before })
+    await report(c, 'n2', NO_FILES)
+    t.equal(await places(c), '')
+    t.same(
+      waitText(c)
+        ?.replace(/ \(last used.*?\)/, '')
+        .split('; '),
+      [
+        'waiting for the volume data, which was on node n1',
+        'node n2 now has the volume data, but it is empty: if there were files, put them back or mount their disk, and run `swarmctl volume check`',
+        `if there were no files, \`swarmctl ${EMPTY}\` starts the service on an empty volume`,
+      ],
+    )
+    t.notMatch(whyLost(c), /comes back/)
+    const again = await reportWithCopies(c, 'n2', [NO_FILES], [])
+    t.same(again.changes, [])
+    await report(c, 'n2', {})
+    t.equal(await places(c), 'n2', 'the files are back')
+  }
+})
+
+t.test('an empty volume is named only while a node has it with the same stamp', async (t) => {
+  const c = await lose(t, { presence: 'present', stamp: 's1' })
+  await report(c, 'n2', { ...NO_FILES, stamp: 'other' })
+  t.match(whyLost(c), /if node n1 comes back/)
+  await report(c, 'n2', NO_FILES)
+  await report(c, 'n3')
+  t.match(whyLost(c), /node n2 now has/)
+  await report(c, 'n2')
+  t.match(whyLost(c), /if node n1 comes back/)
 })
 
 t.test('the first command restores a backup that is newer than the copy', async (t) => {

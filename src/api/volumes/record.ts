@@ -62,6 +62,8 @@ export interface VolumeRecord {
   readonly sizeBytes: number
   /** Set if the volume was empty at its last survey, but had a writer, so that it may have data by now. */
   readonly mayBeFilled?: boolean | undefined
+  /** Another node that has reported an empty volume with this name and stamp. Only advice reads it. */
+  readonly foundEmpty?: { readonly nodeId: string; readonly stamp: string } | undefined
   readonly copies: readonly VolumeCopy[]
   /** outdated volumes of this name on other nodes, which still have to be renamed */
   readonly leftBehind: readonly LeftVolume[]

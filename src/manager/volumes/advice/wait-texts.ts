@@ -6,6 +6,7 @@ import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isReadyAndActive } from '../../tasks/slots.ts'
 import { hasTarget, moveObstacle } from '../moves/targets.ts'
+import { emptyHolder } from '../records/found-empty.ts'
 import { isUnheard, nodesInDoubt } from '../records/history.ts'
 import { rivalsOf } from '../records/lines.ts'
 import {
@@ -55,12 +56,15 @@ export function waitClauses(
   // The data is sound and within reach, so every remedy below would do harm.
   if (writer && presence !== 'missing') return [writer]
   const usedAt = lastUsedAt(view, volume, tasksMounting(view, nodeId, [spec.Name]).length > 0, nowMs)
+  const used = usedAt && ` (last used ${ago(usedAt, nowMs)})`
   const cause =
     awaits === 'copies'
       ? `waiting for ${what}, which ${withoutNodeText(volume)}`
       : presence === 'missing'
         ? `waiting for ${what}, which ${isReplaced ? `has a damaged file swarmd-lineage on node ${node}, or was replaced by other or older data` : `was removed from node ${node}`}`
-        : `waiting for node ${node}, which has ${what}${usedAt && ` (last used ${ago(usedAt, nowMs)})`}${obstacle && `: ${obstacle}`}`
+        : emptyHolder(view, volume)
+          ? `waiting for ${what}, which was on node ${node}${used}`
+          : `waiting for node ${node}, which has ${what}${used}${obstacle && `: ${obstacle}`}`
   return [cause, ...remediesFor(view, volume, nowMs)]
 }
 

@@ -5,6 +5,7 @@ import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { takeoverOf } from '../moves/recovery.ts'
+import { emptyHolder } from '../records/found-empty.ts'
 import { unheardNodes } from '../records/history.ts'
 import { isContested } from '../records/lines.ts'
 import { ago, distinctNodeName, toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
@@ -52,7 +53,7 @@ function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: nu
   const starts = isIdle ? 'recovers the data' : 'starts'
   switch (way.kind) {
     case 'node':
-      return returnText(view, volumes[0], isIdle)
+      return foundEmptyText(view, volumes) ?? returnText(view, volumes[0], isIdle)
     case 'copy':
       return copyText(way, starts, nowMs)
     case 'backup': {
@@ -70,9 +71,20 @@ function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: nu
       const partners = lostPartners(view, volumes[0]).filter((other) => !other.restore && !volumes.includes(other))
       const all: VolumeGroup = [...volumes, ...partners]
       const copies = all.some((volume) => volume.copies.length > 0) ? ', and deletes its copies' : ''
-      return `\`${emptyWay(view, all).command}\` ${isIdle ? 'gives up' : 'starts without'} ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
+      const { command } = emptyWay(view, all)
+      if (!isIdle && all.every((volume) => emptyHolder(view, volume)))
+        return `if there were no files, \`${command}\` starts the service on an empty volume${when}${copies}`
+      return `\`${command}\` ${isIdle ? 'gives up' : 'starts without'} ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
     }
   }
+}
+
+function foundEmptyText(view: StoreView, volumes: VolumeGroup): string | undefined {
+  const [nodeId] = volumes.flatMap((volume) => emptyHolder(view, volume) ?? [])
+  if (!nodeId) return undefined
+  const names = volumes.flatMap((volume) => (emptyHolder(view, volume) === nodeId ? [volume.spec.Name] : [])).sort()
+  const found = names.length > 1 ? `volumes ${names.join(', ')}, but they are` : `volume ${names.join()}, but it is`
+  return `node ${distinctNodeName(view, nodeId)} now has the ${found} empty: if there were files, put them back or mount their disk, and run \`swarmctl volume check\``
 }
 
 function returnText(view: StoreView, volume: Volume, isIdle: boolean): string {

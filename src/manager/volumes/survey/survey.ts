@@ -77,6 +77,7 @@ export function surveyNode(
   pass.repairRecords(inventory.volumes)
   pass.discover(inventory.volumes)
   const copiesToKeep = inventory.problem && inventory.copies.length === 0 ? [] : pass.repairCopies(inventory)
+  pass.noteEmpty(inventory.volumes)
   return { changes: [...pass.changes.values()], isOutdated: pass.isOutdated, copiesToKeep }
 }
 
@@ -176,6 +177,21 @@ class SurveyPass {
       if (!view.volumeAt(object.nodeId, object.spec.Name)) this.#add(object, { kind: 'create', object })
     }
     return copiesToKeep.filter(({ lineage }) => !this.#isUnsettled(lineage.name, true))
+  }
+
+  /** Keeps `foundEmpty` up to date. It comes last, so that it never displaces another change of a record. */
+  noteEmpty(volumes: readonly FoundVolume[]): void {
+    const [view, nodeId] = [this.#view, this.#nodeId]
+    const stamps = new Map(volumes.filter(isEmptyLeftover).map(({ name, stamp }) => [name, stamp]))
+    for (const volume of view.list('volume')) {
+      const { spec, stamp, foundEmpty } = volume
+      const isHere = stamp !== '' && volume.nodeId !== nodeId && stamps.get(spec.Name) === stamp
+      // Two clones of a machine must not take the note from each other.
+      const isNoted = foundEmpty?.stamp === stamp && view.get('node', foundEmpty.nodeId)?.status.state === 'ready'
+      if (isHere ? isNoted : foundEmpty?.nodeId !== nodeId) continue
+      if (!this.changes.has(volume.id))
+        this.#add(volume, updated(volume, { foundEmpty: isHere ? { nodeId, stamp } : undefined }))
+    }
   }
 
   /** Whether the node's data of this name belongs to another node's record, because a move is installing it or has left it behind. */
