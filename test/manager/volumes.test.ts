@@ -176,7 +176,7 @@ t.test('records follow what the node reports', async (t) => {
   t.same(step(c), { kind: 'copy', nodeId: 'n2' })
   t.same(
     surveyNode(c.store, 'n1', inventory(), { index: 1 }, { nowMs: 0, random }),
-    { changes: [], isOutdated: true, strays: [] },
+    { changes: [], isOutdated: true, copiesToKeep: [] },
     'an old list changes nothing',
   )
   await report(c, 'n1', { stamp: 'new', isEmpty: true })
