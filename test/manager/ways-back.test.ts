@@ -16,6 +16,7 @@ import { whyService } from '../../src/manager/control/why/why-service.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { absentNodes } from '../../src/manager/problems/nodes.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { volumeLines } from '../../src/manager/volumes/advice/problems.ts'
 import { remediesFor } from '../../src/manager/volumes/advice/wait-texts.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
@@ -331,6 +332,17 @@ t.test('a volume that a new node has without files is named, and is not taken fo
     await report(c, 'n2', {})
     t.equal(await places(c), 'n2', 'the files are back')
   }
+})
+
+t.test('after a restore of the cluster, the way to start empty also removes the old node', async (t) => {
+  const c = await lose(t, { presence: 'present', stamp: 's1' })
+  await report(c, 'n2', NO_FILES)
+  const cluster = c.store.cluster()!
+  await c.write([updateTo({ ...cluster, history: { ...cluster.history!, id: 'restored', nodeIds: ['n1'] } })])
+  t.equal(
+    remediesFor(c.store, record(c), c.clock.wallMs()).at(-1),
+    `if there were no files, \`swarmctl ${EMPTY}\` followed by \`swarmctl node rm n1\` starts the service on an empty volume`,
+  )
 })
 
 t.test('an empty volume is named only while a node has it with the same stamp', async (t) => {

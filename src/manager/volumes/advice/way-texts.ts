@@ -6,9 +6,16 @@ import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { takeoverOf } from '../moves/recovery.ts'
 import { emptyHolder } from '../records/found-empty.ts'
-import { unheardNodes } from '../records/history.ts'
+import { isUnheard, unheardNodes } from '../records/history.ts'
 import { isContested } from '../records/lines.ts'
-import { ago, distinctNodeName, toSecond, volumeReference, writtenText } from '../records/volume-texts.ts'
+import {
+  ago,
+  distinctNodeName,
+  nodeReference,
+  toSecond,
+  volumeReference,
+  writtenText,
+} from '../records/volume-texts.ts'
 import { groupOf, isKept, isLost, type VolumeGroup } from '../records/volume-users.ts'
 import { stoppedRestoreAdvice } from '../restores/stopped-restore.ts'
 import { RESTORE_ADVICE } from './choice-texts.ts'
@@ -18,6 +25,8 @@ import { emptiedAdvice } from './emptied-advice.ts'
 import { hasOnlyExternalUsers } from './external-users.ts'
 import { lostPartners } from './lost-partners.ts'
 import { type CopyWay, emptyWay, type WayBack, waysBack } from './ways-back.ts'
+
+const ONCE_HEARD = ' once every node has reported or was removed'
 
 /**
  * A clause for each way back, in the order of `waysBack`. One about a copy that takes over by itself comes before the commands.
@@ -66,14 +75,14 @@ function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: nu
         ? `\`${way.command}\` ${isIdle ? 'chooses' : 'starts on'} ${isKept(way.volume) ? 'the data that is kept' : 'the data'} there${writtenText(way.volume)}`
         : `data of it is kept as ${volumeReference(view, way.volume)}${writtenText(way.volume)}, where another replica has its volume`
     case 'empty': {
-      const when = unheardNodes(view).length > 0 ? ' once every node has reported or was removed' : ''
+      const when = unheardNodes(view).length > 0 ? ONCE_HEARD : ''
       // The task starts only when it lacks none of its volumes.
       const partners = lostPartners(view, volumes[0]).filter((other) => !other.restore && !volumes.includes(other))
       const all: VolumeGroup = [...volumes, ...partners]
       const copies = all.some((volume) => volume.copies.length > 0) ? ', and deletes its copies' : ''
       const { command } = emptyWay(view, all)
       if (!isIdle && all.every((volume) => emptyHolder(view, volume)))
-        return `if there were no files, \`${command}\` starts the service on an empty volume${when}${copies}`
+        return `${startEmptyText(view, volumes[0], command)}${copies}`
       return `\`${command}\` ${isIdle ? 'gives up' : 'starts without'} ${volumes[0].isReplaced ? 'the missing' : 'the'} data${when}${copies}`
     }
   }
@@ -85,6 +94,13 @@ function foundEmptyText(view: StoreView, volumes: VolumeGroup): string | undefin
   const names = volumes.flatMap((volume) => (emptyHolder(view, volume) === nodeId ? [volume.spec.Name] : [])).sort()
   const found = names.length > 1 ? `volumes ${names.join(', ')}, but they are` : `volume ${names.join()}, but it is`
   return `node ${distinctNodeName(view, nodeId)} now has the ${found} empty: if there were files, put them back or mount their disk, and run \`swarmctl volume check\``
+}
+
+/** After a restore of the cluster, the task also waits for the machine's old node, which will never report. */
+function startEmptyText(view: StoreView, { nodeId }: Volume, command: string): string {
+  const removal = isUnheard(view, nodeId) ? ` followed by \`swarmctl node rm ${nodeReference(view, nodeId)}\`` : ''
+  const when = unheardNodes(view).some(({ id }) => id !== nodeId) ? ONCE_HEARD : ''
+  return `if there were no files, \`${command}\`${removal} starts the service on an empty volume${when}`
 }
 
 function returnText(view: StoreView, volume: Volume, isIdle: boolean): string {
