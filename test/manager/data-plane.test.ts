@@ -93,7 +93,12 @@ t.test(
   async (t) => {
     const cluster = await Dispatched.start(numbered(1))
     const Labels = { 'io.swarmctl.external': 'db.example.com', 'io.swarmctl.http': 'http://db.test:5001' }
-    const spec = { Name: 'db', Labels, TaskTemplate: { Networks: [{ Target: 'net' }] } }
+    const spec = {
+      Name: 'db',
+      Labels,
+      Mode: { Replicated: { Replicas: 0 } },
+      TaskTemplate: { Networks: [{ Target: 'net' }] },
+    }
     const networks = [overlay('ingress', '100.64.0.0/11', { Ingress: true }), overlay('net', '10.0.1.0/24', {}, 4097)]
     const client = attached('t2', 'n1', { net: ['10.0.1.4/24'] }, { serviceId: 's2' })
     const db = aService('s1', { spec, httpRole: 'backend' })
