@@ -316,7 +316,7 @@ t.test('moves happen one after another: the new task runs before the old one sto
   t.match(told.Because.join('\n'), /created to replace task \S+: n\d has \d tasks of the service, n3/)
   t.match(
     told.History.map(({ By, What }) => `${By}: ${What}`).join('\n'),
-    /stopped: task \S+ takes over \(rebalancing\)/,
+    /told to stop: task \S+ takes over \(rebalancing\)/,
   )
   await cluster.stop()
 })

@@ -98,8 +98,8 @@ t.test('a waiting task shows its start time and the number of failures', async (
     nowMs: cluster.clock.wallMs(),
     limit: 8,
   })
-  t.match(answer.Because.join('\n'), `next start at ${startsAt} (5th failure in a row)`)
-  t.match(answer.Waits, [{ For: 'the start of web.1', Until: waiting.startAfter }])
+  t.match(answer.Because.join('\n'), 'it follows the 5th failure in a row')
+  t.match(answer.Waits, [{ For: 'the start of web.1 (restart delay)', Until: waiting.startAfter }])
   await cluster.until(() => cluster.store.get('task', waiting.id)?.desiredState === 'running', 'its start')
   t.notMatch(encodeTask(cluster.store, cluster.store.get('task', waiting.id)!), /next start/)
   await cluster.stop()

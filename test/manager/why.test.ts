@@ -1,9 +1,12 @@
 // `swarmctl why` explains from the store alone what the loops have done in a cluster on virtual time.
 
 import t from 'tap'
+import { type AuditRecord, storedRecord } from '../../src/api/cluster/audit.ts'
 import type { WhyJson } from '../../src/api/observe/why.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { needsMap, why } from '../../src/manager/control/why/why.ts'
 import { whySubject } from '../../src/manager/control/why/why-subject.ts'
+import { taskEvents } from '../../src/manager/diagnosis/why-history.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { aTask, statusOf } from '../support/objects.ts'
@@ -142,7 +145,7 @@ t.test('an update shows its changes, what its next step waits for, and why it pa
   t.match(lines(delayed), /1 of 2 tasks have an older version of the spec; stop-first, 1 at a time/)
   t.match(delayed.Waits, [{ For: /^the update's next slot \(delay after web\.\d\)$/, Until: /^2026-/ }])
   t.match(told(delayed), /updater: web\.\d: created by the update for task \w+: Image ok:v=1 → ok:v=2/)
-  t.match(told(delayed), /orchestrator: web\.\d: stopped: task \w+ takes over \(update\)/)
+  t.match(told(delayed), /orchestrator: web\.\d: told to stop: task \w+ takes over \(update\)/)
   t.match(told(delayed), /^user: : service created$/m, 'without an audit record')
   t.match(told(delayed), /updater: : update started: the spec was changed/)
   await cluster.setImage('web', 'broken:v=3')
@@ -183,6 +186,109 @@ t.test('the wait for an old task is said once, and the history does not show tha
   )
   t.match(told(answer), /web\.1: told to stop: task \w+ takes over/)
   t.notMatch(told(answer), /web\.1: running/)
+  await cluster.stop()
+})
+
+t.test('a rejected task names the restart delay that it waits for', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  const RestartPolicy = { Delay: nanos(60_000) }
+  await cluster.create('web', replicatedSpec(1, { TaskTemplate: { ...withImage({}, 'missing'), RestartPolicy } }))
+  await cluster.clock.advance(30_000)
+  const waiting = cluster.tasks('web').find((task) => task.desiredState === 'ready')!
+  t.equal(waiting.status.state, 'rejected')
+  for (const of of ['web', 'web.1'])
+    t.same(ask(cluster, of).Waits, [{ For: 'the replacement of web.1 (restart delay)', Until: waiting.startAfter }], of)
+  t.notMatch(lines(ask(cluster, 'web.1')), /about to/)
+  t.match(lines(ask(cluster, 'web')), waiting.status.error)
+  await cluster.stop()
+})
+
+t.test('a crash loop has its error once and its wait once', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1, { TaskTemplate: withImage({}, 'crash=500') }))
+  await cluster.until(
+    () => cluster.tasks('web').some(({ failures, status }) => failures === 4 && status.state === 'ready'),
+    'four failures',
+  )
+  t.same(ask(cluster, 'web').Because, ['web.1 keeps failing (4 times in a row): task: non-zero exit (1)'])
+  t.notMatch(lines(ask(cluster, 'web.1')), /delay|start/)
+  for (const of of ['web', 'web.1'])
+    t.match(ask(cluster, of).Waits, { length: 1, 0: { For: 'the start of web.1 (restart delay)' } }, of)
+  await cluster.stop()
+})
+
+t.test('the cause of a restart is not cut while the failed task exists', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  const RestartPolicy = { Delay: nanos(20_000) }
+  await cluster.create('web', replicatedSpec(1, { TaskTemplate: { ...withImage({}, 'ok'), RestartPolicy } }))
+  await cluster.untilRunning('web', 1)
+  const { id: taskId, status } = cluster.running('web')[0]!
+  const error = `${'a long error '.repeat(40)}ends here`
+  await cluster.write([{ kind: 'task-status', taskId, status: { ...status, state: 'failed', error } }])
+  await cluster.clock.advance(1_000)
+  for (const of of ['web', 'web.1']) t.match(lines(ask(cluster, of)), error, of)
+  await cluster.stop()
+})
+
+t.test('a task that stops slowly counts as an older one, and the history keeps when it was told to stop', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1, { image: 'ok:stop=8000' }))
+  await cluster.untilRunning('web', 1)
+  const { id } = cluster.running('web')[0]!
+  const events = () => ask(cluster, 'web', 20).History.filter(({ TaskID }) => TaskID === id)
+  await cluster.setImage('web', 'ok:v=2')
+  await cluster.clock.advance(3_000)
+  t.match(lines(ask(cluster, 'web')), '1 of 2 tasks have an older version of the spec (1 still stopping)')
+  const order = events().at(-1)!
+  t.match(order.What, /^told to stop/)
+  await cluster.untilRunning('web', 1, 'ok:v=2')
+  t.match(events().slice(-2), [order, { By: 'node n1', What: /^stopped$/ }])
+  const { stopAt: _, ...ofOlderLeader } = cluster.store.get('task', id)!
+  t.match(taskEvents(cluster.store, ofOlderLeader).at(-1), {
+    By: 'node n1',
+    What: /^stopped, as it was told to earlier: task \w+ takes over/,
+  })
+  await cluster.stop()
+})
+
+t.test("the history does not date a health check's result to the start of the task", async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.create('web', replicatedSpec(1, { image: 'sick=60000' }))
+  await cluster.clock.advance(5_000)
+  const answer = ask(cluster, 'web')
+  t.match(lines(answer), /health check/)
+  t.match(told(answer), /web\.1: starting$/)
+  await cluster.stop()
+})
+
+t.test('a running task names the port for which its update waits', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] }
+  await cluster.create('web', replicatedSpec(1, { image: 'ok:listens=80', EndpointSpec }))
+  await cluster.untilRunning('web', 1)
+  await cluster.setImage('web', 'ok:listens=81')
+  await cluster.until(() => cluster.service('web').updateProgress?.waitsFor === 'port', 'the wait for the port')
+  const answer = ask(cluster, 'web.1')
+  t.match(answer.Now, /^running/)
+  t.match(lines(answer), 'it does not listen on port 80, only on port 81; the update waits for that port')
+  await cluster.stop()
+})
+
+t.test("a node's history names only the fields of its spec", async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  const record: AuditRecord = {
+    Time: formatTime(cluster.clock.wallMs()),
+    User: 'ann',
+    From: 'socket',
+    Node: 'n1',
+    Action: 'administer',
+    Request: 'POST /nodes/n1/update',
+    Outcome: 'done',
+    Objects: [{ Kind: 'node', ID: 'n1', Name: 'n1', Change: 'update', Fields: ['Availability', 'drainedAt'] }],
+  }
+  const { meta } = cluster.store.get('node', 'n1')!
+  await cluster.write([{ kind: 'create', object: { kind: 'audit', id: 'a1', meta, ...storedRecord(record) } }])
+  t.match(told(ask(cluster, 'n1')), /changed the node: Availability$/m)
   await cluster.stop()
 })
 

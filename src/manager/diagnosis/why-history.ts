@@ -59,19 +59,19 @@ export function taskEvents(view: StoreView, task: Task): readonly WhyEventJson[]
     TaskID: task.id,
     What,
   })
-  const events = [event(task.meta.createdAt, creatorOf(task), whyCreated(view, task))]
+  const delay = task.origin?.kind === 'restart' && task.startAfter ? `; to start after ${task.startAfter}` : ''
+  const events = [event(task.meta.createdAt, creatorOf(task), whyCreated(view, task) + delay)]
   if (task.placement) events.push(event(task.placement.at, 'scheduler', placementText(view, task)))
   const { state, timestamp } = task.status
   const toldToStop = !isLive(task)
-  // An ended task gets no event `told to stop`, because the time of that request is not stored, and because a task that ended by itself has
-  // the same desired state as a stopped one.
-  if (toldToStop && !hasEnded(task)) {
-    events.push(event(task.meta.updatedAt, 'orchestrator', `told to stop: ${whyStopped(view, task)}`))
-  }
+  // Without `stopAt`, an ended task gets no such event, because one that ended by itself has the same desired state as a stopped one.
+  const toldAt = task.stopAt ?? (hasEnded(task) ? undefined : task.meta.updatedAt)
+  if (toldToStop && toldAt) events.push(event(toldAt, 'orchestrator', `told to stop: ${whyStopped(view, task)}`))
   // A task reports `running` again when it begins to finish its connections. That report has replaced the time of its start.
-  if (toldToStop && state === 'running' && errorOf(task) === '') return events
+  if (toldToStop && state === 'running' && task.status.error === '') return events
   if (toldToStop && state === 'shutdown') {
-    events.push(event(timestamp, 'orchestrator', `stopped: ${whyStopped(view, task)}`))
+    const what = toldAt ? 'stopped' : `stopped, as it was told to earlier: ${whyStopped(view, task)}`
+    events.push(event(timestamp, task.nodeId ? reporterOf(view, task) : 'orchestrator', what))
   } else if (compareTaskStates(state, 'assigned') > 0) {
     events.push(event(timestamp, reporterOf(view, task), stateText(task)))
   }
@@ -87,8 +87,10 @@ function stateText(task: Task): string {
   const { state, message } = task.status
   // The message of a running task ("started") adds nothing to its state.
   const says = compareTaskStates(state, 'running') > 0 || state === 'preparing' ? message : ''
+  // Until a task ends, its node updates the cause, such as the result of a health check, and keeps the time at which the state began.
+  const error = hasEnded(task) ? errorOf(task) : task.status.error
   const text = [
-    errorOf(task) || says,
+    error || says,
     task.status.cause?.EndedByNode && '(caused by its node, such as a reboot or a stopped engine)',
   ]
     .filter(Boolean)
@@ -104,7 +106,7 @@ function creatorOf({ origin }: Task): string {
 }
 
 export function whyCreated(view: StoreView, task: Task): string {
-  const { origin, startAfter } = task
+  const { origin } = task
   const predecessor = origin?.predecessorId ? view.get('task', origin.predecessorId) : undefined
   switch (origin?.kind) {
     case undefined:
@@ -118,10 +120,8 @@ export function whyCreated(view: StoreView, task: Task): string {
       const run = view.get('service', serviceId)?.runs?.history.find(({ iteration }) => iteration === jobIteration)
       return `created for run ${run?.number ?? jobIteration + 1} of the job`
     }
-    case 'restart': {
-      const cause = origin.detail ?? 'the previous task ended'
-      return `created because ${cause}${startAfter ? `; to start after ${startAfter}` : ''}`
-    }
+    case 'restart':
+      return `created because ${restartCause(view, task)}`
     case 'volume':
     case 'move':
       return `created to replace task ${origin.predecessorId}: ${origin.detail ?? 'the service was rebalanced'}`
@@ -131,6 +131,19 @@ export function whyCreated(view: StoreView, task: Task): string {
       return `created by the update for task ${origin.predecessorId}${changes.length > 0 ? `: ${changes.join(', ')}` : ''}`
     }
   }
+}
+
+/** Why the restart supervisor has created the task. The stored text has a size limit, so the predecessor completes it while it exists. */
+export function restartCause(view: StoreView, { origin }: Task): string {
+  const stored = origin?.detail ?? 'the previous task ended'
+  const predecessor = view.get('task', origin?.predecessorId ?? '')
+  const whole = predecessor ? endText(predecessor) : ''
+  return whole.startsWith(stored.replace(/…$/, '')) ? whole : stored
+}
+
+export function endText({ id, status }: Task): string {
+  const error = withCause(status.error, status.cause, 'without-output')
+  return `task ${id} ${status.state}${error ? `: ${error}` : ''}`
 }
 
 const MAX_CHANGES = 4

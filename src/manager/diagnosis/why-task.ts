@@ -8,18 +8,19 @@ import { replacesError, waitText } from '../../api/observe/task-wait.ts'
 import type { WhyJson, WhyWaitJson } from '../../api/observe/why.ts'
 import { restartSettings } from '../../api/services/restart-settings.ts'
 import { compareTaskStates } from '../../api/spec.ts'
-import { closedText, isClosed } from '../../api/tasks/listening.ts'
+import { closedText, isClosed, listenWarning } from '../../api/tasks/listening.ts'
 import { countText } from '../../lib/text/count-text.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { isFromTheFuture } from '../loop/waits.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import type { StoreView } from '../store/types.ts'
 import { asJob } from '../tasks/job-runs.ts'
 import { leavingText } from '../tasks/leaving.ts'
-import { backoffText, startsAtMs } from '../tasks/restart-backoff.ts'
+import { backoffText, isBackingOff, ordinal, startsAtMs } from '../tasks/restart-backoff.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopsServers } from '../tasks/server-gap.ts'
 import { isJob } from '../tasks/service-settings.ts'
-import { awaitsNode, hasEnded, hasNoNode, isDown, isLive, isRunning } from '../tasks/slots.ts'
+import { awaitsNode, hasEnded, hasNoNode, isDown, isLive, isRunning, slotKey } from '../tasks/slots.ts'
 import { volumeLines } from '../volumes/advice/problems.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { forcedStops } from './forced-stops.ts'
@@ -46,11 +47,14 @@ export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined
   const slot = slotTasks(view, task)
   const placement = map && awaitsNode(task) ? placementOf(view, [task], map) : undefined
   const waits = taskWaits(view, task, options.nowMs)
+  const isDelayed = restartDelayEndMs(view, task, options.nowMs) !== undefined
   const because = [
     ...(placement ? [placementSummary(placement), ...roomHolders(view, task)] : []),
-    ...taskObstacles(view, task, options.nowMs),
+    ...(isDelayed && !isDown(view.get('node', task.nodeId)) ? [] : taskObstacles(view, task, options.nowMs)),
+    ...missingPorts(service, task),
     ...slot.filter((one) => isStopOverdue(view, one, options.nowMs)).map((one) => overdueStopText(view, one)),
-    ...(hasEnded(task) ? [afterEnd(view, service, task, slot)] : []),
+    ...(hasEnded(task) ? [afterEnd(view, service, task, slot, options.nowMs)] : []),
+    ...(isDelayed && isBackingOff(task) ? [`it follows the ${ordinal(task.failures ?? 0)} failure in a row`] : []),
     ...[failureHint(task) ?? []].flat(),
     ...(task.status.restarts ? [restartsText(task.status.restarts)] : []),
     ...limitKills(view, [task]),
@@ -112,6 +116,19 @@ export function taskObstacles(view: StoreView, task: Task, nowMs: number): reado
   return isWithNode ? [`node ${nodeName(view, task.nodeId)} is working on it: ${message || state}`] : []
 }
 
+/** The ports that a running task has not opened. `taskObstacles` names those of a task that is still starting. */
+function missingPorts(service: Service | undefined, task: Task): readonly string[] {
+  if (!isRunning(task)) return []
+  if (!isClosed(task)) return [listenWarning(task.status)].filter(Boolean)
+  const state = service?.updateStatus?.State
+  const isUnderWay = state === 'updating' || state === 'rollback_started'
+  const { waitsFor, waitsForSlot } = service?.updateProgress ?? {}
+  const isAwaited = isUnderWay && waitsFor === 'port' && waitsForSlot === slotKey(task)
+  return [
+    `it ${closedText(task)}${isAwaited ? `; the ${state === 'updating' ? 'update' : 'rollback'} waits for that port` : ''}`,
+  ]
+}
+
 function waitDetails(service: Service | undefined, task: Task): readonly string[] {
   if (task.desiredState === 'ready') return [backoffText(service, task)].filter(Boolean)
   if (isClosed(task)) return [`it ${closedText(task)}, so it gets no traffic`]
@@ -121,17 +138,35 @@ function waitDetails(service: Service | undefined, task: Task): readonly string[
   ]
 }
 
-/** The latest end of the task's wait, if it has one. `Because` names the wait, so this adds only the time. */
+/** The latest end of the task's wait, if it has one. A restart delay is named only here, and every other wait in `Because`. */
 export function taskWaits(view: StoreView, task: Task, nowMs: number): readonly WhyWaitJson[] {
-  const For = `the start of ${slotName(view, task)}`
-  // A task without a node has a restart delay too.
-  const delayMs = task.desiredState === 'ready' ? startsAtMs(view.get('service', task.serviceId), task) : 0
-  const Until = delayMs > nowMs ? formatTime(delayMs) : startWait(view, task, nowMs)?.Until
-  return Until ? [{ For, Until }] : []
+  const delayEndMs = restartDelayEndMs(view, task, nowMs)
+  const Until = delayEndMs ? formatTime(delayEndMs) : startWait(view, task, nowMs)?.Until
+  if (!Until) return []
+  const what = `the ${hasEnded(task) ? 'replacement' : 'start'} of ${slotName(view, task)}`
+  return [{ For: delayEndMs ? `${what} (restart delay)` : what, Until }]
+}
+
+/**
+ * When the task's restart delay ends; undefined if it waits for none. A task without a node has such a delay too. A task that was rejected
+ * during its delay is replaced only at the end of it.
+ */
+export function restartDelayEndMs(view: StoreView, task: Task, nowMs: number): number | undefined {
+  if (task.desiredState !== 'ready' || isFromTheFuture(parseTime(task.meta.createdAt), nowMs)) return undefined
+  const service = view.get('service', task.serviceId)
+  if (hasEnded(task) && !(service && shouldRestart(service, task, slotTasks(view, task)))) return undefined
+  const endMs = startsAtMs(service, task)
+  return endMs > nowMs ? endMs : undefined
 }
 
 /** Which task has replaced or will replace the ended task, or why none will. */
-function afterEnd(view: StoreView, service: Service | undefined, task: Task, slot: readonly Task[]): string {
+function afterEnd(
+  view: StoreView,
+  service: Service | undefined,
+  task: Task,
+  slot: readonly Task[],
+  nowMs: number,
+): string {
   const successor = successorOf(view, task)
   if (successor) return `task ${successor.id} replaced it`
   if (!service) return 'it is not replaced: its service was removed'
@@ -141,6 +176,7 @@ function afterEnd(view: StoreView, service: Service | undefined, task: Task, slo
   if (isJob(asJob(service).spec) && task.status.state === 'complete') return 'it is not replaced: the job is complete'
   const run = service.runs?.history.find(({ iteration }) => iteration === (task.jobIteration ?? 0))
   if (run?.outcome) return `it is not replaced: run ${run.number} has ended (${run.outcome})`
+  if (restartDelayEndMs(view, task, nowMs)) return 'the restart supervisor will replace it'
   if (shouldRestart(service, task, slot)) return 'the restart supervisor is about to replace it'
   return `it is not replaced: ${noRestartText(task)}`
 }

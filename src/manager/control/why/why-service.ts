@@ -20,16 +20,18 @@ import { limitKills } from '../../diagnosis/limit-kills.ts'
 import { isStopOverdue, overdueStopText } from '../../diagnosis/overdue-stop.ts'
 import { startWait } from '../../diagnosis/start-wait.ts'
 import {
+  endText,
   errorOf,
   lastFailure,
   newestEvents,
   newestTasks,
+  restartCause,
   slotName,
   taskEvents,
   type WhyOptions,
 } from '../../diagnosis/why-history.ts'
 import { placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
-import { noRestartText, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
+import { noRestartText, restartDelayEndMs, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
 import { lateWriteLines } from '../../problems/late-write-hints.ts'
 import { refusedHosts } from '../../problems/refused-hosts.ts'
@@ -95,7 +97,7 @@ export function whyService(
     ...rebalancing(view, service, nowMs),
     ...loops(view, slots),
     ...starting(view, tasks, nowMs),
-    ...restarting(view, slots),
+    ...restarting(view, slots, nowMs),
     ...few(
       tasks.filter((task) => isLive(task) && task.status.restarts),
       (task) => `${slotName(view, task)} was ${restartsText(task.status.restarts)}`,
@@ -189,11 +191,11 @@ function starting(view: StoreView, tasks: readonly Task[], nowMs: number): reado
   )
 }
 
-/** '' if other lines say it all: those about the tasks without a node, or about the task's traffic. */
+/** '' if other lines say it all: those about the tasks without a node, the task's traffic, or its restart delay. */
 function startText(task: Task, wait: TaskWait | undefined): string {
   if (hasNoNode(task)) return wait && replacesError(wait) ? waitText(wait) : ''
   const error = errorOf(task)
-  if (!wait || (CONTAINER_WAITS.includes(wait.For) && (error || trafficText(task))))
+  if (!wait || wait.For === 'restart-delay' || (CONTAINER_WAITS.includes(wait.For) && (error || trafficText(task))))
     return error && `${task.status.state}: ${error}`
   return [waitText(wait), error].filter(Boolean).join(': ')
 }
@@ -205,12 +207,17 @@ function loops(view: StoreView, slots: readonly EvaluatedSlot[]): readonly strin
   })
 }
 
-function restarting(view: StoreView, slots: readonly EvaluatedSlot[]): readonly string[] {
-  const restarted = slots.filter(
-    ({ task, serving }) =>
-      !serving && isLive(task) && !hasEnded(task) && task.status.state !== 'running' && task.origin?.kind === 'restart',
+/** The line about a crash loop has the error already, so such a slot gets none here. */
+function restarting(view: StoreView, slots: readonly EvaluatedSlot[], nowMs: number): readonly string[] {
+  const isRestarted = (task: Task): boolean =>
+    hasEnded(task)
+      ? restartDelayEndMs(view, task, nowMs) !== undefined
+      : isLive(task) && task.status.state !== 'running' && task.origin?.kind === 'restart'
+  return few(
+    slots.filter((slot) => !slot.serving && !isLoop(slot) && isRestarted(slot.task)),
+    ({ task }) =>
+      `${slotName(view, task)} is being restarted: ${hasEnded(task) ? endText(task) : restartCause(view, task)}`,
   )
-  return few(restarted, ({ task }) => `${slotName(view, task)} is being restarted: ${task.origin?.detail ?? ''}`)
 }
 
 /** Advice about the failures in these slots. A failure is left out if a newer task of its slot is serving. */

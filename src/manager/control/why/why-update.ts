@@ -2,7 +2,7 @@
 // same with and without an update, so `whyService` says that.
 
 import { isBeforeTurn } from '../../../api/convergence/slot-task.ts'
-import type { Service, Task, UpdateProgress } from '../../../api/objects.ts'
+import type { Node, Service, Task, UpdateProgress } from '../../../api/objects.ts'
 import type { WhyEventJson, WhyWaitJson } from '../../../api/observe/why.ts'
 import { progressDeadlineMs } from '../../../api/services/service-labels.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
@@ -13,7 +13,7 @@ import { lossAdvice } from '../../specs/way-back.ts'
 import type { StoreView } from '../../store/types.ts'
 import { rollbackWarning } from '../../tasks/external-rollback.ts'
 import { currentUpdateSettings } from '../../tasks/service-settings.ts'
-import { dueMs, isLive } from '../../tasks/slots.ts'
+import { dueMs, isDown, isLive } from '../../tasks/slots.ts'
 import { DirtyTasks } from '../../tasks/task-dirty.ts'
 import { startsFirst } from '../../tasks/update-run.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
@@ -54,10 +54,13 @@ export function updateAccount(view: StoreView, service: Service, tasks: readonly
 function dirtyText(view: StoreView, service: Service, tasks: readonly Task[]): string {
   const dirtyTasks = new DirtyTasks(storedObject(view, service))
   const live = tasks.filter((task) => isLive(task) && !isBeforeTurn(task))
-  const dirty = live.filter((task) =>
-    dirtyTasks.has(storedObject(view, task), wholeView(view).get('node', task.nodeId)),
+  const nodeOf = (task: Task): Node | undefined => wholeView(view).get('node', task.nodeId)
+  const isDirty = (task: Task): boolean => dirtyTasks.has(storedObject(view, task), nodeOf(task))
+  const stopping = tasks.filter(
+    (task) => !isLive(task) && task.status.state === 'running' && !isDown(nodeOf(task)) && isDirty(task),
   ).length
-  return `${dirty} of ${live.length} tasks have an older version of the spec`
+  const note = stopping > 0 ? ` (${stopping} still stopping)` : ''
+  return `${live.filter(isDirty).length + stopping} of ${live.length + stopping} tasks have an older version of the spec${note}`
 }
 
 function underWay(

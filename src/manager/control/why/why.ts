@@ -42,6 +42,8 @@ function explanation(view: StoreView, subject: WhySubject, map: ClusterMap | und
 // The part of the history in `swarmctl why` that comes from the audit log: who has changed the service or the node.
 
 const MAX_FIELDS = 4
+/** The fields of a spec begin with a capital. The managers set the others, such as a node's `drainedAt`. */
+const INTERNAL_FIELD = /^[a-z]/
 const JOB_VERBS: ReadonlyMap<string, string> = new Map([
   ['run', 'started a run of'],
   ['stop', 'stopped the run of'],
@@ -69,8 +71,9 @@ function changeEvents(view: StoreView, subject: WhySubject, limit: number): read
     if (Change === undefined) return []
     const order = JOB_VERBS.get(/^POST \/swarmd\/jobs\/.*\/(\w+)$/.exec(record.Request)?.[1] ?? '')
     const verb = order ?? (Change === 'create' ? 'created' : isRollback(record) ? 'rolled back' : 'changed')
-    const more = Math.max(0, Fields.length - MAX_FIELDS) + MoreFields
-    const fields = [...Fields.slice(0, MAX_FIELDS).map(shortPath), ...(more > 0 ? [`${more} more`] : [])]
+    const ofSpec = Fields.filter((path) => !INTERNAL_FIELD.test(path))
+    const more = Math.max(0, ofSpec.length - MAX_FIELDS) + MoreFields
+    const fields = [...ofSpec.slice(0, MAX_FIELDS).map(shortPath), ...(more > 0 ? [`${more} more`] : [])]
     const What = `${verb} the ${kind}${Release ? ` in release ${Release.Number}` : ''}${fields.length > 0 ? `: ${fields.join(', ')}` : ''}`
     return [
       { Time, By: `user ${User}${As === undefined ? '' : ` as ${As}`}`, Task: '', TaskID: '', What: printable(What) },
