@@ -200,10 +200,20 @@ function connectError(address: string, error: Error): CodedError {
       cause: error,
       details: { refused: false, unreachable },
     })
-  return new CodedError('CONNECTION_UNTRUSTED', `${address}: ${certificateError(code) ?? error.message}`, {
+  return new CodedError('CONNECTION_UNTRUSTED', `${address}: ${certificateError(code) ?? handshakeError(error)}`, {
     cause: error,
     details: { certificate: code },
   })
+}
+
+/** OpenSSL's message has the reason between the name of a function and the path of a source file. */
+function handshakeError({ message }: Error): string {
+  const reason = /:SSL routines:[^:]*:([^:]+)/.exec(message)?.[1]
+  if (reason === undefined) return message
+  const isPlain = reason === 'wrong version number' || reason === 'packet length too long'
+  return isPlain
+    ? 'it does not speak TLS, so this is not the cluster port of a node'
+    : `the TLS handshake failed: ${reason}`
 }
 
 function certificateError(code: string): string | undefined {
