@@ -1,12 +1,12 @@
 // `swarmctl volume backup` and `swarmctl volume restore`.
 
-import { open, rename, rm, stat } from 'node:fs/promises'
+import { access, constants, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
-import { errorMessage } from '../../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { syncFolder, syncOutput } from '../../../lib/files/durable-file.ts'
 import type { Context } from '../../command.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
@@ -15,11 +15,25 @@ import { PROGRAM } from '../../line/program.ts'
 import { volumePath } from './transfers.ts'
 
 const GZIP_FIRST_BYTE = 0x1f
+/** The programs whose output a restore cannot unpack, and the first bytes of that output in hexadecimal. */
+const OTHER_COMPRESSORS: Readonly<Record<string, RegExp>> = {
+  xz: /^fd377a585a00/,
+  zstd: /^28b52ffd/,
+  bzip2: /^425a683[1-9]314159265359/,
+}
+const MAGIC_BYTES = 10
+const FOLDER_FAULTS: Readonly<Record<string, string>> = {
+  ENOENT: 'does not exist',
+  ENOTDIR: 'does not exist',
+  EACCES: 'is not writable',
+  EROFS: 'is read-only',
+}
 
 export async function backUp(context: Context, flags: Flags, [volume = '']: readonly string[]): Promise<void> {
   const path = flags.text('output') || '-'
   if (path === '-' && context.stdout.isTTY)
     throw new CliError('cowardly refusing to write an archive to a terminal: use -o FILE, or redirect')
+  if (path !== '-') await checkFolder(path)
   const client = await context.client()
   const archive = await client.stream('GET', `${volumePath(volume)}/archive`, { lasts: 'long' })
   if (path === '-') context.endWithReader(BROKEN_PIPE)
@@ -30,6 +44,17 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
   } catch (error) {
     archive.destroy()
     throw new CliError(`the backup is not complete: ${errorMessage(error)}`)
+  }
+}
+
+async function checkFolder(path: string): Promise<void> {
+  const folder = dirname(path)
+  try {
+    // With the slash, a file in the folder's place is refused too.
+    await access(`${folder}/`, constants.W_OK)
+  } catch (error) {
+    const fault = FOLDER_FAULTS[errorCode(error) ?? '']
+    throw new CliError(`cannot write ${path}: ${fault ? `the folder ${folder} ${fault}` : errorMessage(error)}`)
   }
 }
 
@@ -103,6 +128,14 @@ async function feed(path: string, stdin: Readable, body: PassThrough): Promise<v
   const chunks = input[Symbol.asyncIterator]() as AsyncIterableIterator<Buffer>
   const first = await chunks.next()
   if (first.done) throw new Error('it is empty')
+  const magic = first.value.toString('hex', 0, MAGIC_BYTES)
+  const [program] = Object.entries(OTHER_COMPRESSORS).find(([, start]) => start.test(magic)) ?? []
+  if (program) {
+    await chunks.return?.()
+    throw new Error(
+      `it is compressed with ${program}, and only gzip is unpacked: use \`${program} -dc FILE | ${PROGRAM} volume restore VOLUME\``,
+    )
+  }
   async function* all(): AsyncIterable<Buffer> {
     yield first.value as Buffer
     yield* chunks
