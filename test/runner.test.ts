@@ -320,7 +320,7 @@ t.test('only a change of what a file runs voids its pass', async (t) => {
     'build/test/support/load.js': '',
   }
   const root = project(t, {
-    'soak/failures/hosts': "import '../support/writers.js'",
+    'soak/hosts': "import '../support/writers.js'",
     'soak/sim-cases': "import { help } from '../../src/api/rule.js'",
   })
   const tests = testFiles(write(root, files), ['soak'])
