@@ -16,7 +16,7 @@ export function newerWays(view: StoreView, volume: Volume, copyTakenAt: string):
   return waysBack(view, [volume])
     .filter((way) => way.kind === 'backup' || way.kind === 'volume')
     .filter(({ at, command }) => command !== '' && parseTime(at) > parseTime(copyTakenAt))
-    .filter((way) => way.kind === 'volume' || way.volume === volume)
+    .filter((way) => (way.kind === 'volume' ? way.wanted : way.volume) === volume)
     .map((way) =>
       way.kind === 'backup' && stored?.takenAt === way.at
         ? { ...way, command: `${way.command} --at ${stored.snapshotId.slice(0, 8)}` }

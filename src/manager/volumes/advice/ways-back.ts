@@ -11,7 +11,7 @@ import { isDown } from '../../tasks/slots.ts'
 import { targetObstacle, tasksObstacle } from '../moves/targets.ts'
 import { newestBackup } from '../records/earlier-backup.ts'
 import { relativesOf } from '../records/lines.ts'
-import { nodeReference, volumeReference } from '../records/volume-texts.ts'
+import { distinctNodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
 import {
   groupOf,
   isInService,
@@ -23,6 +23,7 @@ import {
   wholeCopies,
 } from '../records/volume-users.ts'
 import { newestReplacedId } from '../restores/stopped-restore.ts'
+import { lostPartners } from './lost-partners.ts'
 
 interface Place {
   /** The place has what was written up to this time (RFC 3339). Empty if that is unknown, or if it may be other data. */
@@ -59,6 +60,12 @@ export interface BackupWay extends Place {
 export interface VolumeWay extends Place {
   readonly kind: 'volume'
   readonly volume: Volume
+  /** the lost volume whose data it has */
+  readonly wanted: Volume
+  /** the command that must come first; empty if there is none */
+  readonly before: string
+  /** whether its node is down, so that no command leads there yet */
+  readonly isAway: boolean
 }
 
 export interface EmptyWay extends Place {
@@ -69,6 +76,7 @@ export type WayBack = NodeWay | CopyWay | BackupWay | VolumeWay | EmptyWay
 
 /**
  * The ways back to the data: the node first, unless the data is gone from it, then the other places by their time, and starting empty last.
+ * Starting empty gives up all lost volumes of the task, so the list has the places of each of them.
  * @param volumes one volume, or all of a group
  */
 export function waysBack(view: StoreView, volumes: VolumeGroup): readonly WayBack[] {
@@ -76,11 +84,16 @@ export function waysBack(view: StoreView, volumes: VolumeGroup): readonly WayBac
   const node = view.get('node', volume.nodeId)
   const isDeleted = node !== undefined && volumes.every(({ presence }) => presence === 'missing')
   const home: NodeWay = { kind: 'node', nodeId: volume.nodeId, at: node?.downSince ?? '', command: '' }
-  const places = newestFirst([
-    ...copyWays(view, volume),
-    ...backupWays(view, volumes),
-    ...otherData(view, volume).map((other) => volumeWay(view, other, volume)),
+  const all = [...new Set([...volumes, ...lostPartners(view, volume).filter(({ restore }) => !restore)])]
+  const sorted = newestFirst([
+    ...copyWays(view, all),
+    ...backupWays(view, all),
+    ...all.flatMap((wanted) => otherData(view, wanted).map((other) => volumeWay(view, other, wanted, all))),
   ])
+  // A choice is refused until the other volumes of the task are back or given up, so their ways come first.
+  const isEarly = (way: WayBack): boolean =>
+    way.kind === 'volume' && lackedBy(view, way.volume, way.wanted, all).some((other) => hasWay(view, other))
+  const places = [...sorted.filter((way) => !isEarly(way)), ...sorted.filter(isEarly)]
   // Data whose lineage file is damaged may be intact, and a restore would replace it. A copy or a stopped restore is the surer way.
   const isSure = (way: WayBack): boolean => way.kind === 'copy' || (way.kind === 'backup' && way.isOfStoppedRestore)
   const onDisk = places.some(isSure) ? [] : places.filter((way) => way.kind === 'volume' && way.volume === volume)
@@ -119,9 +132,22 @@ function newestFirst(ways: readonly WayBack[]): readonly WayBack[] {
   return ways.toSorted((a, b) => timeMs(b) - timeMs(a))
 }
 
-function copyWays(view: StoreView, volume: Volume): readonly CopyWay[] {
-  const group = recoveryGroup(view, volume)
-  const isAlone = group.length < groupOf(view, volume).length
+function hasWay(view: StoreView, volume: Volume): boolean {
+  return volume.copies.length > 0 || backupWay(view, volume) !== undefined || otherData(view, volume).length > 0
+}
+
+/** One command takes a copy of the whole group. Without such a copy, each volume has its own. */
+function copyWays(view: StoreView, volumes: readonly Volume[]): readonly CopyWay[] {
+  const group = groupOf(view, volumes[0]!)
+  if (group.length === 1 || wholeCopies(group).length > 0) return copiesOf(view, volumes[0]!, group, false)
+  return volumes.flatMap((volume) => copiesOf(view, volume, [volume], true))
+}
+
+function copiesOf(view: StoreView, volume: Volume, group: VolumeGroup, isAlone: boolean): readonly CopyWay[] {
+  const isTied = recoveryGroup(view, volume).length > group.length
+  const tie = volume.move
+    ? 'the volume is being moved'
+    : `node ${distinctNodeName(view, volume.nodeId)} is not down or removed`
   return wholeCopies(group)
     .filter(({ nodeId }) => view.get('node', nodeId))
     .map((copy) => ({
@@ -129,7 +155,7 @@ function copyWays(view: StoreView, volume: Volume): readonly CopyWay[] {
       nodeId: copy.nodeId,
       at: copy.takenAt,
       command: `swarmctl volume move --from-copy ${volumeReference(view, volume)} ${nodeReference(view, copy.nodeId)}`,
-      ...needsOf(view, group, copy),
+      ...(isTied ? { before: '', obstacle: tie } : needsOf(view, group, copy)),
       isAlone,
     }))
 }
@@ -149,44 +175,64 @@ function needsOf(view: StoreView, group: VolumeGroup, { nodeId }: VolumeCopy): P
  * A copy replaces all volumes of a task, so it must not come before the newer backup of any of them. One restore takes all snapshots of a
  * moment.
  */
-function backupWays(view: StoreView, volumes: VolumeGroup): readonly BackupWay[] {
-  const [volume] = volumes
-  // Every service that waits for the volume must know these names already: the text may reach the user of one stack.
-  const isKnown = ({ slots }: Volume): boolean =>
-    volume.slots.every(({ service }) => slots.some((claim) => claim.service === service))
-  const partners = groupOf(view, volume).filter((other) => isLost(view, other) && !other.restore && isKnown(other))
-  const ways = [...new Set([...volumes, ...partners])].flatMap((one) => backupWay(view, one) ?? [])
+function backupWays(view: StoreView, volumes: readonly Volume[]): readonly BackupWay[] {
+  const ways = volumes.flatMap((one) => backupWay(view, one) ?? [])
   return ways.filter((way) => way.isOfStoppedRestore || way === ways.find(({ at }) => at === way.at))
 }
 
-function volumeWay(view: StoreView, other: Volume, wanted: Volume): VolumeWay {
+/** @param all the volumes that the task lacks */
+function volumeWay(view: StoreView, other: Volume, wanted: Volume, all: readonly Volume[]): VolumeWay {
   const isOtherData = other === wanted || other.spec.Name === wanted.restored?.keptAs
+  const isAway = isDown(view.get('node', other.nodeId))
+  const [bare, ...more] = lackedBy(view, other, wanted, all).filter((one) => isLost(view, one) && !hasWay(view, one))
   return {
     kind: 'volume',
     volume: other,
+    wanted,
     at: isOtherData ? '' : (lineageOf(other)?.writtenAt ?? ''),
-    command: isBesideReplica(view, other, wanted) ? '' : `swarmctl volume use ${volumeReference(view, other)}`,
+    command:
+      isAway || isBesideReplica(view, other, wanted) ? '' : `swarmctl volume use ${volumeReference(view, other)}`,
+    before: bare ? emptyWay(view, [bare, ...more]).command : '',
+    isAway,
   }
 }
 
+/** The task's other volumes for which `volume use` refuses `chosen`, because its node has no data of them. */
+function lackedBy(view: StoreView, chosen: Volume, wanted: Volume, all: readonly Volume[]): readonly Volume[] {
+  const isThere = ({ spec }: Volume): boolean =>
+    view.volumeAt(chosen.nodeId, spec.Name) !== undefined ||
+    view.volumesKeptFrom(spec.Name).some(({ nodeId }) => nodeId === chosen.nodeId)
+  return all.filter(
+    (one) => one !== wanted && one.presence !== 'missing' && view.get('node', one.nodeId) && !isThere(one),
+  )
+}
+
 /**
- * Other reachable data that a user could choose instead of the volume: the data that has replaced it on its node, related volumes such as
- * the leftover of a failed move, and the newest data of its line that a node has set aside.
+ * Other data that a user could choose instead of the volume: the data that has replaced it on its node, related volumes such as the
+ * leftover of a failed move, and the newest data of its line that a node has set aside. If that node is down, the newest data within reach
+ * is listed too.
  */
-function otherData(view: StoreView, volume: Volume): readonly Volume[] {
+export function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   const line = lineageOf(volume)?.line
   // A record from an older swarmd, or from before the first report, has no lineage. The best guess is then the data that its node set
   // aside.
   const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
     !volume.lineage && lineage !== undefined && nodeId === volume.nodeId
+  // If the volume's own node comes back with the volume, nobody needs what else it has.
+  const isLeftOver = (one: Volume): boolean =>
+    !isLost(view, one) ||
+    (one.presence !== 'missing' &&
+      view.get('node', one.nodeId) !== undefined &&
+      (one.nodeId !== volume.nodeId || volume.presence === 'missing'))
   const kept = view
     .volumesKeptFrom(volume.spec.Name)
-    .filter((one) => !isLost(view, one))
+    .filter(isLeftOver)
     .filter((one) => mayBeOwn(one) || (line !== undefined && lineageOf(one)?.line === line))
     .sort((a, b) => compareText(lineageOf(a)?.writtenAt ?? '', lineageOf(b)?.writtenAt ?? ''))
-  const related = [...relativesOf(view, volume).map(({ other }) => other), ...kept.slice(-1)]
+  const newest = [...kept.slice(-1), ...kept.filter((one) => !isLost(view, one)).slice(-1)]
+  const related = [...relativesOf(view, volume).map(({ other }) => other), ...newest]
   const isInReach = volume.isReplaced && !isDown(view.get('node', volume.nodeId))
-  return [...(isInReach ? [volume] : []), ...new Set(related.filter((other) => !isLost(view, other)))]
+  return [...(isInReach ? [volume] : []), ...new Set(related.filter(isLeftOver))]
 }
 
 /** Whether the node that has set `kept` aside now has another replica's volume under the wanted name. Choosing `kept` would displace it. */

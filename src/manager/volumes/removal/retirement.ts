@@ -10,6 +10,7 @@ import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../../tasks
 import { isDown, isRunning } from '../../tasks/slots.ts'
 import { divergenceText } from '../advice/choice-texts.ts'
 import { noTargetText } from '../advice/no-target-text.ts'
+import { otherPlacesText } from '../advice/other-places.ts'
 import { newerWay, waysBackTexts } from '../advice/way-texts.ts'
 import { backupWay, emptyWay, waysBack } from '../advice/ways-back.ts'
 import { hasReaders } from '../claims/misplaced-tasks.ts'
@@ -164,11 +165,16 @@ function stuck(view: StoreView, group: VolumeGroup, obstacle: string, Loss: stri
     : obstacle
       ? '`swarmctl volume check` shows the problems of nodes and volumes'
       : `\`swarmctl volume move ${volumeReference(view, first)} NODE\` says why a node cannot take it`
+  const places = otherPlacesText(view, group)
   return {
     Passes: false,
     State: `it cannot move: ${obstacle || noTargetText(view, group)}`,
     Loss,
-    Advice: [remedy, `\`${emptyWay(view, group).command}\` gives the data up`],
+    Advice: [
+      remedy,
+      ...(places ? [`Besides the data on this node, ${places}`] : []),
+      `\`${emptyWay(view, group).command}\` gives the data up`,
+    ],
   }
 }
 
