@@ -27,6 +27,7 @@ import { choiceText, divergenceText } from './choice-texts.ts'
 import { activationCommand } from './closed-home.ts'
 import { constraintAdvice } from './constraint-advice.ts'
 import { lostPartners } from './lost-partners.ts'
+import { otherPlacesText } from './other-places.ts'
 import { waysBackTexts } from './way-texts.ts'
 import { emptyWay } from './ways-back.ts'
 
@@ -86,8 +87,9 @@ export function unplacedRemedy(view: StoreView, volume: Restoring): string {
     return `; let a machine join, or run \`swarmctl node update --availability active ${nodeReference(view, paused.id)}\``
   const constraints = constraintAdvice(view, volume).map((advice) => `; ${advice}`)
   const stop = `stop the restore with \`swarmctl backup restore --stop ${volumeReference(view, volume)}\``
-  const { command } = emptyWay(view, [volume, ...lostPartners(view, volume).filter(isUnplaced)])
-  return `${constraints.join('')}; let a suitable machine join, ${stop}, or end the wait without the data: \`${command}\``
+  const all = [volume, ...lostPartners(view, volume).filter(isUnplaced)] as const
+  const [{ command }, places] = [emptyWay(view, all), otherPlacesText(view, all)]
+  return `${constraints.join('')}; let a suitable machine join, ${stop}${places && ` (${places})`}, or end the wait without the data: \`${command}\``
 }
 
 export function unheardText(view: StoreView, nodeId: string, name: string): string {

@@ -71,8 +71,10 @@ function wayText(view: StoreView, way: WayBack, volumes: VolumeGroup, nowMs?: nu
       return `\`${way.command}\` ${what} from the backup of ${timeText(way.at, nowMs)}${restoreCaveat(view, way.volume)}`
     }
     case 'volume':
+      if (way.isAway)
+        return `${volumeReference(view, way.volume)} has data of ${way.wanted.spec.Name}${writtenText(way.volume)}, but node ${distinctNodeName(view, way.volume.nodeId)} is down: start it to choose that data`
       return way.command
-        ? `\`${way.command}\` ${isIdle ? 'chooses' : 'starts on'} ${isKept(way.volume) ? 'the data that is kept' : 'the data'} there${writtenText(way.volume)}`
+        ? `${way.before && `after \`${way.before}\`, `}\`${way.command}\` ${isIdle ? 'chooses' : 'starts on'} ${isKept(way.volume) ? 'the data that is kept' : 'the data'} there${writtenText(way.volume)}`
         : `data of it is kept as ${volumeReference(view, way.volume)}${writtenText(way.volume)}, where another replica has its volume`
     case 'empty': {
       const when = unheardNodes(view).length > 0 ? ONCE_HEARD : ''
