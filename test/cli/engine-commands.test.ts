@@ -66,11 +66,13 @@ t.test('for a container that is elsewhere or has ended, it prints how to list th
 interface Changes {
   /** paths that get no answer */
   readonly hanging?: readonly string[]
+  /** paths that get their answer after three virtual seconds */
+  readonly slow?: readonly string[]
   readonly answers?: Readonly<Record<string, readonly [status: number, body: object]>>
 }
 
 /** Runs swarmctl through a proxy that changes some answers. Two virtual seconds pass whenever a request hangs. */
-async function proxied(t: Test, line: string, { hanging = [], answers = {} }: Changes) {
+async function proxied(t: Test, line: string, { hanging = [], slow = [], answers = {} }: Changes) {
   const clock = new VirtualClock()
   const paths: string[] = []
   const closings: Promise<unknown>[] = []
@@ -78,15 +80,17 @@ async function proxied(t: Test, line: string, { hanging = [], answers = {} }: Ch
     const { method, url = '', headers } = asked
     const path = url.replace(/^\/v[\d.]+|\?.*/g, '')
     paths.push(path)
-    const answer = answers[path]
-    if (answer) response.writeHead(answer[0]).end(JSON.stringify(answer[1]))
-    else if (hanging.includes(path)) closings.push(once(response, 'close'), clock.advance(2_000))
-    else
+    const pass = (): unknown =>
       asked.pipe(
         request({ socketPath: served.socket, method, path: url, headers }, (real) =>
           real.pipe(response.writeHead(real.statusCode!, real.headers)),
         ),
       )
+    const answer = answers[path]
+    if (answer) response.writeHead(answer[0]).end(JSON.stringify(answer[1]))
+    else if (hanging.includes(path)) closings.push(once(response, 'close'), clock.advance(2_000))
+    else if (slow.includes(path)) closings.push(clock.advance(3_000).then(pass))
+    else pass()
   })
   const socket = join(await mkdtemp(join(served.folder, 'p')), 'sock')
   await once(proxy.listen(socket), 'listening')
@@ -115,6 +119,11 @@ t.test('if the engine hangs, the error or the table comes without the advice', a
     t.match(text, expected, line)
     t.notMatch(text, 'docker -H', line)
   }
+})
+
+t.test('a slow node still reports its own tasks', async (t) => {
+  const { text } = await proxied(t, 'status', { slow: ['/swarmd/whoami', '/swarmd/node-status'] })
+  t.match(text, /^shop_web\.2 .*this node is a worker/ms)
 })
 
 t.test("the node's status is not asked for after another error, nor for a user who would be refused", async (t) => {

@@ -46,10 +46,10 @@ const UNAVAILABLE = 503
 const COMMANDS_MAX = 10
 const LIST = ['ps', '--all']
 
-/** undefined if the node's swarmd is older, or if the caller is no admin. */
+/** undefined if the node's swarmd is older, or if the caller is no admin. It is part of the report, so it has no time limit. */
 export async function ownStatus(context: Context): Promise<NodeStatusJson | undefined> {
-  if (!(await isAdmin(context))) return undefined
   const client = await context.client()
+  if (!(await isAdmin(client))) return undefined
   return await client.json<NodeStatusJson>('GET', '/swarmd/node-status').catch(() => undefined)
 }
 
@@ -62,7 +62,9 @@ export async function orEngineCommands(
   try {
     await work()
   } catch (error) {
-    if (!(error instanceof DaemonError) || error.status !== UNAVAILABLE || !(await isAdmin(context))) throw error
+    if (!(error instanceof DaemonError) || error.status !== UNAVAILABLE) throw error
+    const asked = await context.client()
+    if (!(await tryWithin(context.clock, ADVICE_WITHIN_MS, (signal) => isAdmin(asked, signal)))) throw error
     const containers = await ownContainers(context, (client, signal) =>
       client.json<NodeStatusJson>('GET', '/swarmd/node-status', { signal }),
     )
@@ -130,11 +132,8 @@ function values(flags: Flags, ...names: readonly string[]): readonly string[] {
 }
 
 /** Only an admin may ask for the node's status. For anyone else, the audit log would show a refused request that they have not made. */
-async function isAdmin(context: Context): Promise<boolean> {
-  const client = await context.client()
-  const who = await tryWithin(context.clock, ADVICE_WITHIN_MS, (signal) =>
-    client.json<WhoamiJson>('GET', '/swarmd/whoami', { signal }),
-  )
+async function isAdmin(client: ApiClient, signal?: AbortSignal): Promise<boolean> {
+  const who = await client.json<WhoamiJson>('GET', '/swarmd/whoami', signal && { signal }).catch(() => undefined)
   return who?.Role === 'admin'
 }
 
