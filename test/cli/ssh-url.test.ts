@@ -3,7 +3,8 @@
 import { execFileSync } from 'node:child_process'
 import fc from 'fast-check'
 import t from 'tap'
-import { parseSshUrl, sshArguments } from '../../src/cli/docker/ssh-url.ts'
+import { sshArguments } from '../../src/cli/docker/ssh-arguments.ts'
+import { parseSshUrl } from '../../src/cli/docker/ssh-url.ts'
 
 fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
 

@@ -11,7 +11,8 @@ import { CliError } from '../line/cli-error.ts'
 import { type Flags, listType, parsed, switchType, textType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { alignColumns, LISTING } from '../output/table.ts'
-import { sinceSeconds, tailFlag } from './service/logs.ts'
+import { sinceSeconds } from './service/logs.ts'
+import { tailFlag } from './service/logs-flags.ts'
 
 const HEADER = ['TIME', 'USER', 'FROM', 'OUTCOME', 'STACK', 'WHAT']
 /** Fixed column widths for --follow, where lines are printed before the widest cell is known. */

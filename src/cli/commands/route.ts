@@ -26,7 +26,8 @@ import { inspect } from '../output/inspect.ts'
 import { printListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct } from '../output/shapes/shape.ts'
 import { routeRenewCommand } from './route-renew.ts'
-import { sinceSeconds, tailFlag } from './service/logs.ts'
+import { sinceSeconds } from './service/logs.ts'
+import { tailFlag } from './service/logs-flags.ts'
 import { composeFlags, readCompose } from './stack/compose-input.ts'
 
 const SHAPE = struct('route.Route', {

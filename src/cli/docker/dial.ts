@@ -11,8 +11,9 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { type Address, socketPathOf, type TlsFiles } from './address.ts'
 import { connectionError } from './connection-error.ts'
 import { firstAnswer } from './first-answer.ts'
+import { quotedLogin, sshArguments } from './ssh-arguments.ts'
 import { SharedLogin } from './ssh-command.ts'
-import { parseSshUrl, quotedLogin, sshArguments } from './ssh-url.ts'
+import { parseSshUrl } from './ssh-url.ts'
 
 /**
  * Limit for parallel ssh connections: each one is a local process and a remote login, and ssh servers refuse many

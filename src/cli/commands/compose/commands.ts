@@ -4,22 +4,10 @@ import type { Command } from '../../command.ts'
 import { CLUSTER_SOCKET } from '../../docker/address.ts'
 import { environmentType, type Flag, intType, listType, quietFlag, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { logsCommand } from '../service/commands.ts'
-import { dataFlags } from '../up/commands.ts'
-import { config } from './config.ts'
-import { down } from './down.ts'
+import { logsFlags } from '../service/logs-flags.ts'
+import { dataFlags } from '../up/project-flags.ts'
 import { accepted, composeCommand, switchFlag } from './flags.ts'
-import { kill } from './kill.ts'
-import { logs } from './logs.ts'
-import { ps } from './ps.ts'
-import { pull } from './pull.ts'
-import { restart } from './restart.ts'
-import { rm } from './rm.ts'
-import { exec, run } from './run.ts'
-import { start } from './start.ts'
-import { stop } from './stop.ts'
 import { toolCommands } from './tool-commands.ts'
-import { up } from './up.ts'
 
 const SERVICES = { usage: '[OPTIONS] [SERVICE...]', operands: { min: 0, max: undefined } } as const
 const IN_THE_FILE = 'set that in the Compose file'
@@ -60,7 +48,7 @@ export const composeCommands: readonly Command[] = [
       FROM_COMPOSE,
     ),
     hasDryRun: true,
-    run: config,
+    run: async (...given) => (await import('./config.ts')).config(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -74,7 +62,7 @@ export const composeCommands: readonly Command[] = [
     instead: {
       'rmi=': 'leave it out, because nodes clean up unused images by themselves',
     },
-    run: down,
+    run: async (...given) => (await import('./down.ts')).down(...given),
   }),
   composeCommand({
     name: 'exec',
@@ -89,7 +77,7 @@ export const composeCommands: readonly Command[] = [
     ],
     operands: { min: 2, max: undefined },
     stopAtOperand: true,
-    run: exec,
+    run: async (...given) => (await import('./run.ts')).exec(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -100,7 +88,7 @@ export const composeCommands: readonly Command[] = [
       { name: 'signal', short: 's', type: textType, help: 'Signal to send (default: SIGKILL)' },
       ...accepted('remove-orphans'),
     ],
-    run: kill,
+    run: async (...given) => (await import('./kill.ts')).kill(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -108,13 +96,13 @@ export const composeCommands: readonly Command[] = [
     summary: 'Show the output of the services',
     examples: '  swarmctl compose logs -f --tail 20 web',
     flags: [
-      ...logsCommand.flags.filter(({ name }) => ['follow', 'since', 'tail', 'timestamps', 'until'].includes(name)),
+      ...logsFlags.filter(({ name }) => ['follow', 'since', 'tail', 'timestamps', 'until'].includes(name)),
       indexFlag,
       switchFlag('no-log-prefix', 'Print only the lines themselves'),
       ...accepted('no-color'),
     ],
     hasDryRun: true,
-    run: logs,
+    run: async (...given) => (await import('./logs.ts')).logs(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -132,7 +120,7 @@ export const composeCommands: readonly Command[] = [
       ...accepted('orphans'),
     ],
     hasDryRun: true,
-    run: ps,
+    run: async (...given) => (await import('./ps.ts')).ps(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -146,7 +134,7 @@ export const composeCommands: readonly Command[] = [
       { name: 'policy', type: textType, help: 'With "missing", leave out images that are deployed' },
       quietFlag('Print nothing but errors'),
     ],
-    run: pull,
+    run: async (...given) => (await import('./pull.ts')).pull(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -154,7 +142,7 @@ export const composeCommands: readonly Command[] = [
     summary: 'Replace the containers of the services with new ones',
     examples: '  swarmctl compose restart web',
     flags: accepted('no-deps', 'timeout=/t'),
-    run: restart,
+    run: async (...given) => (await import('./restart.ts')).restart(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -167,7 +155,7 @@ export const composeCommands: readonly Command[] = [
       switchFlag('volumes', 'Delete their anonymous volumes too', 'v'),
       ...accepted('all/a'),
     ],
-    run: rm,
+    run: async (...given) => (await import('./rm.ts')).rm(...given),
   }),
   composeCommand({
     name: 'run',
@@ -191,7 +179,7 @@ export const composeCommands: readonly Command[] = [
     },
     operands: { min: 1, max: undefined },
     stopAtOperand: true,
-    run,
+    run: async (...given) => (await import('./run.ts')).run(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -202,7 +190,7 @@ export const composeCommands: readonly Command[] = [
       switchFlag('wait', 'Wait until the services run, which is the default'),
       { name: 'wait-timeout', type: intType, help: 'Give up waiting after this many seconds' },
     ],
-    run: start,
+    run: async (...given) => (await import('./start.ts')).start(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -217,7 +205,7 @@ export const composeCommands: readonly Command[] = [
         help: 'Seconds until a task is killed (default: its stop_grace_period)',
       },
     ],
-    run: stop,
+    run: async (...given) => (await import('./stop.ts')).stop(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -257,7 +245,7 @@ export const composeCommands: readonly Command[] = [
       'watch/w': `use \`${PROGRAM} stack watch\``,
     },
     hasDryRun: true,
-    run: up,
+    run: async (...given) => (await import('./up.ts')).up(...given),
   }),
   ...toolCommands,
 ]

@@ -3,7 +3,7 @@
 import type { Command } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flag, Flags, listType, switchType, textType } from '../../line/flags.ts'
-import { projectFlags } from '../up/commands.ts'
+import { projectFlags } from '../up/project-flags.ts'
 
 export const switchFlag = (name: string, help: string, short?: string): Flag => ({
   name,

@@ -6,9 +6,7 @@ import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { environmentType, type Flags, intType, listType, quietFlag, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { cp } from './cp.ts'
 import { accepted, composeCommand, switchFlag } from './flags.ts'
-import { top } from './top.ts'
 
 const SERVICES = { usage: '[OPTIONS] [SERVICE...]', operands: { min: 0, max: undefined } } as const
 const WITH_COMPOSE = 'use `docker compose build` for that'
@@ -48,7 +46,7 @@ export const toolCommands: readonly Command[] = [
       { name: 'index', type: intType, help: 'Number of the replica' },
     ],
     operands: { min: 2, max: 2 },
-    run: cp,
+    run: async (...given) => (await import('./cp.ts')).cp(...given),
   }),
   composeCommand({
     ...SERVICES,
@@ -57,7 +55,7 @@ export const toolCommands: readonly Command[] = [
     examples: '  swarmctl compose top web',
     flags: [],
     hasDryRun: true,
-    run: top,
+    run: async (...given) => (await import('./top.ts')).top(...given),
   }),
   composeCommand({
     name: 'version',

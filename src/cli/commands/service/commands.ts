@@ -10,7 +10,7 @@ import type { Command, Context } from '../../command.ts'
 import { type ApiClient, ignoreDaemonError, orUndefined } from '../../docker/client.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError, orExplain } from '../../line/cli-error.ts'
-import { type Flags, inspectFormatFlag, prettyFlag, switchType, taskListFlags, textType } from '../../line/flags.ts'
+import { type Flags, inspectFormatFlag, prettyFlag, taskListFlags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { readBytes } from '../../line/text-file.ts'
 import { inspect } from '../../output/inspect.ts'
@@ -24,7 +24,8 @@ import { createSpec } from './create-spec.ts'
 import { createFlags, detachFlag, quietProgressFlag, updateCommandFlags } from './flags.ts'
 import { resolveImage } from './image-digest.ts'
 import { listTasks, serviceListCommand } from './listing.ts'
-import { logs, tailFlag } from './logs.ts'
+import { logs } from './logs.ts'
+import { logsFlags } from './logs-flags.ts'
 import { prettyService } from './pretty.ts'
 import { pruneLogsCommand } from './prune-logs.ts'
 import { Removals } from './removals.ts'
@@ -235,26 +236,7 @@ export const logsCommand: Command = {
   examples: `  swarmctl service logs -f --tail 20 web
   swarmctl service logs --since 10m --timestamps web.2
   swarmctl service logs -i --grep 'error|timeout' web`,
-  flags: [
-    { name: 'details', type: switchType, help: 'Show extra details provided to logs' },
-    { name: 'earlier', type: switchType, help: 'Also show removed services of the same name' },
-    { name: 'follow', short: 'f', type: switchType, help: 'Follow log output' },
-    { name: 'grep', type: textType, help: 'Show only lines that match a regular expression' },
-    { name: 'ignore-case', short: 'i', type: switchType, help: 'Let --grep ignore upper and lower case' },
-    { name: 'no-kept', type: switchType, help: 'Leave out tasks that "service ps" no longer lists' },
-    { name: 'no-resolve', type: switchType, help: 'Do not map IDs to Names in output' },
-    { name: 'no-task-ids', type: switchType, help: 'Do not include task IDs in output' },
-    { name: 'no-trunc', type: switchType, help: 'Do not truncate output' },
-    { name: 'raw', type: switchType, help: 'Do not neatly format logs' },
-    {
-      name: 'since',
-      type: textType,
-      help: 'Show logs since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)',
-    },
-    tailFlag('Number of lines to show from the end of the logs'),
-    { name: 'timestamps', short: 't', type: switchType, help: 'Show timestamps' },
-    { name: 'until', type: textType, help: 'Show logs before a timestamp, or a relative time as for --since' },
-  ],
+  flags: logsFlags,
   operands: OPERANDS_ONE,
   completeOperand: 'service',
   run: (context, flags, operands) =>

@@ -6,7 +6,7 @@ import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log
 import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { standsForText } from '../../../api/services/external-host.ts'
 import { errorCode } from '../../../lib/errors.ts'
-import { cut, parseInt64 } from '../../../lib/go-text/strconv.ts'
+import { cut } from '../../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../../lib/go-text/units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -14,7 +14,7 @@ import { type ApiClient, DaemonError, isDockerEngine, orUndefined } from '../../
 import type { RequestOptions } from '../../docker/daemon-link.ts'
 import { NameResolver } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { type Flag, type Flags, parsed } from '../../line/flags.ts'
+import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { frames, STDERR } from '../../output/frames.ts'
 
@@ -298,10 +298,4 @@ function parseDetails(text: string): Map<string, string> {
       return [decodeURIComponent(before), decodeURIComponent(after)]
     }),
   )
-}
-
-/** The flag --tail, whose value is "all" or a number. */
-export function tailFlag(help: string): Flag {
-  const type = parsed('string', (text) => text === 'all' || parseInt64(text))
-  return { name: 'tail', short: 'n', type, help, shownDefault: '"all"' }
 }

@@ -7,7 +7,6 @@ import {
   filterFlag,
   formatFlag,
   inspectFormatFlag,
-  listType,
   quietFlag,
   switchType,
   textType,
@@ -20,19 +19,13 @@ import { deployStack, showPlan } from './deploy.ts'
 import { exceptionCommands } from './exceptions.ts'
 import { listStackServices, listStacks, listStackTasks } from './listings.ts'
 import { diffReleases, inspectRelease, listHistory, rollBackStack } from './release/history.ts'
-import { detachFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
+import { detachFlag, leaveVolumeFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
 import { removeStacks } from './remove.ts'
 
 const keepScaleFlag: Flag = {
   name: 'keep-scale',
   type: switchType,
   help: 'Keep the number of replicas of services for which the files state none',
-}
-
-export const leaveVolumeFlag: Flag = {
-  name: 'leave-volume',
-  type: listType,
-  help: 'Let a service go on without the data of this volume, which is kept',
 }
 
 export const rollbackFlag: Flag = {

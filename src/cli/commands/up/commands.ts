@@ -2,35 +2,13 @@
 
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command } from '../../command.ts'
-import { type Flag, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
-import { leaveVolumeFlag, pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../stack/commands.ts'
+import { listType, quietFlag, switchType } from '../../line/flags.ts'
+import { pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../stack/commands.ts'
 import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-flags.ts'
 import { removeProject } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
+import { dataFlags, projectFlags } from './project-flags.ts'
 import { up } from './up.ts'
-
-export const projectFlags: readonly Flag[] = [
-  { name: 'env-file', type: listType, help: 'File of variables for the Compose files (default ".env")' },
-  { name: 'file', short: 'f', type: listType, help: 'Compose file (default "compose.yaml" and its override file)' },
-  { name: 'project-name', short: 'p', type: textType, help: 'Name of the project and its stack' },
-]
-
-/** The flags that say which data a project runs on, and where. */
-export const dataFlags: readonly Flag[] = [
-  leaveVolumeFlag,
-  { name: 'node', type: textType, help: 'Keep all services on this node from now on ("" ends that)', complete: 'node' },
-  {
-    name: 'send',
-    type: listType,
-    help: 'Send the changes in this data folder to its volume, and keep what they replace',
-  },
-  {
-    name: 'take-volumes',
-    type: switchType,
-    help: "Copy Compose's volumes from an engine that is no node, or again after a trial run",
-  },
-  { name: 'use-volume', type: listType, help: 'Go on with this volume, although its folder or original has changed' },
-]
 
 export const upCommand: Command = {
   name: 'up',

@@ -2,8 +2,14 @@
 
 import { LIMITS } from '../../../../api/limits.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { type Flag, type Flags, noWaitFlag, positiveDurationType, textType } from '../../../line/flags.ts'
+import { type Flag, type Flags, listType, noWaitFlag, positiveDurationType, textType } from '../../../line/flags.ts'
 import type { WaitOptions } from '../wait.ts'
+
+export const leaveVolumeFlag: Flag = {
+  name: 'leave-volume',
+  type: listType,
+  help: 'Let a service go on without the data of this volume, which is kept',
+}
 
 export const detachFlag: Flag = noWaitFlag('the stack services to converge')
 
