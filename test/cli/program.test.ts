@@ -1,8 +1,19 @@
 // The finished program dist/swarmctl.mjs, and its launcher.
 
-import { chmodSync, chownSync, copyFileSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  copyFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import t from 'tap'
 import { swarmctlLauncher, swarmctlProgram } from '../../lab/lab-host.ts'
 import { productNode } from '../../lab/product-node.ts'
@@ -34,16 +45,64 @@ t.test('`__cache`, which the scripts of released packages call, succeeds in sile
   t.same(await run(argv, { env: { HOME: join(folder, 'missing') } }), { code: 0, stdout: '', stderr: '' })
 })
 
-const hasCompileCache = (await must([productNode, '-p', '"enableCompileCache" in require("node:module")'])) === 'true\n'
+const newHome = (): string => mkdtempSync(join(folder, 'home-'))
+const filesIn = (home: string): readonly string[] => readdirSync(home, { recursive: true, encoding: 'utf8' })
+const launch = (HOME: string, words = ['node', 'ls', '--help'], launcher = swarmctlLauncher): Promise<string> =>
+  must([productNode, '--', launcher, ...words], { env: { HOME } })
+const cacheIn = (home: string): string => join(home, '.cache/swarmctl/node.v8')
+const isRoot = process.getuid?.() === 0
 
-t.test('the compile cache lies only in a home that no other user can change', { skip: !hasCompileCache }, async (t) => {
+t.test('the cache lies only in a home that no other user can change', async (t) => {
   const filesAfterStart = async (prepare: (home: string) => void): Promise<readonly string[]> => {
-    const home = mkdtempSync(join(folder, 'home-'))
+    const home = newHome()
     prepare(home)
-    t.match(await must([productNode, swarmctlLauncher, '--version'], { env: { HOME: home } }), /^swarmctl version/)
-    return readdirSync(home, { recursive: true, encoding: 'utf8' })
+    t.match(await launch(home), /^Usage: {2}swarmctl node ls/)
+    return filesIn(home)
   }
-  t.match((await filesAfterStart(() => {})).join('\n'), /^\.cache\/swarmctl\/.+\/.+$/m)
+  t.same(await filesAfterStart(() => {}), ['.cache', '.cache/swarmctl', '.cache/swarmctl/node.v8'])
   t.same(await filesAfterStart((home) => chmodSync(home, 0o770)), [], 'the group may write')
-  if (process.getuid?.() === 0) t.same(await filesAfterStart((home) => chownSync(home, 65534, 0)), [], 'another owner')
+  if (isRoot) t.same(await filesAfterStart((home) => chownSync(home, 65534, 0)), [], 'another owner')
+  t.same(await filesAfterStart((home) => writeFileSync(join(home, '.cache'), '')), ['.cache'], 'no place for it')
+})
+
+t.test('a cache is written once for each subcommand, and not after a failure', async (t) => {
+  const home = newHome()
+  t.match(await run([productNode, swarmctlLauncher, 'nod'], { env: { HOME: home } }), { code: 1 })
+  t.same(filesIn(home), [])
+  await launch(home)
+  const first = statSync(cacheIn(home))
+  await launch(home, ['--context', 'default', '--debug', 'node', 'ls', '--help'])
+  t.equal(statSync(cacheIn(home)).ino, first.ino)
+  await launch(home, ['node', 'ps', '--help'])
+  t.ok(statSync(cacheIn(home)).size > first.size)
+  t.same(readdirSync(dirname(cacheIn(home))), ['node.v8'])
+})
+
+t.test('a cache that is damaged or not private is replaced', async (t) => {
+  const home = newHome()
+  const help = await launch(home)
+  const cache = cacheIn(home)
+  const faults: Readonly<Record<string, () => void>> = {
+    'changed bytes': () => writeFileSync(cache, readFileSync(cache).fill(7, 1_000, 50_000)),
+    'no bytes': () => writeFileSync(cache, ''),
+    'others may write': () => chmodSync(cache, 0o666),
+    ...(isRoot && { 'another owner': () => chownSync(cache, 65534, 0) }),
+  }
+  for (const [name, cause] of Object.entries(faults)) {
+    cause()
+    const { ino } = statSync(cache)
+    t.equal(await launch(home), help, name)
+    t.not(statSync(cache).ino, ino, name)
+  }
+})
+
+t.test('an upgrade to a program of the same length does not run the cached code', async (t) => {
+  const home = newHome()
+  const launcher = join(home, 'swarmctl-launcher.cjs')
+  copyFileSync(swarmctlLauncher, launcher)
+  for (const summary of ['List nodes in the swarm', 'Show nodes in the swarm']) {
+    const text = readFileSync(swarmctlProgram, 'utf8').replace('List nodes in the swarm', summary)
+    writeFileSync(join(home, 'swarmctl.mjs'), text)
+    t.match(await launch(home, undefined, launcher), summary)
+  }
 })
