@@ -2,7 +2,7 @@
 
 import type { Duplex } from 'node:stream'
 import { ONE_OFF_RENEW_MS, type OneOffJson, type OneOffOutputJson, type OneOffRequest } from '../../api/jobs/one-off.ts'
-import { poll } from '../../lib/async/poll.ts'
+import { type PollOptions, poll } from '../../lib/async/poll.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { sleep } from '../../lib/time/clock.ts'
@@ -16,6 +16,8 @@ import { type Attachment, commandOf, copyStreams, type Streams, streamsOf } from
 const NOT_RUN = 125
 const SIGNAL_CODES = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const
 const POLL_MS = 100
+/** A container is usually created within a tenth of a second, and its exit code is known at once. So the first looks follow closely. */
+const FIRST_LOOKS: PollOptions = { everyMs: 10, withinMs: 300 }
 /** How long the command waits for a node, and for the exit code after the output has ended. */
 const TIMEOUT_MS = 30_000
 const REMOVAL_MS = 5_000
@@ -154,16 +156,18 @@ async function start(run: Run, connection: Duplex): Promise<void> {
 }
 
 /** A failed request is repeated, because the managers may be electing a leader. */
-function awaitState(
+async function awaitState(
   run: Run,
   isReached: (state: OneOffJson) => boolean,
   withinMs = Infinity,
 ): Promise<OneOffJson | undefined> {
   const { client, context, path, signal } = run
-  return poll(context.clock, { everyMs: POLL_MS, withinMs, signal }, async () => {
+  const look = async (): Promise<OneOffJson | false | undefined> => {
     const state = await client.json<OneOffJson>('GET', path, { signal }).catch(throwIfRefused)
     return state && isReached(state) && state
-  })
+  }
+  const early = await poll(context.clock, { ...FIRST_LOOKS, signal }, look)
+  return early ?? (await poll(context.clock, { everyMs: POLL_MS, withinMs, signal }, look))
 }
 
 function throwUnlessSuccess({ State, Reason, ExitCode = 0 }: OneOffJson): void {

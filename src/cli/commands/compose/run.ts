@@ -21,7 +21,7 @@ import { execCommand } from '../exec.ts'
 import { runOneOff } from '../run.ts'
 import { withSpecs } from '../stack/desired-stack.ts'
 import { planFolderEdits } from '../up/data-plan.ts'
-import { type PlannedProject, planProject } from '../up/plan-project.ts'
+import { type PlannedProject, planProject, readProject } from '../up/plan-project.ts'
 import { buildMode } from '../up/project-builds.ts'
 import { dataSite, deployProject } from '../up/up.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
@@ -95,11 +95,17 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   const given = withFlags(upFlags(flags), { quiet: true })
   const choice = { builds: buildMode(flags), services: [name] }
   const planned = await withHeldOutput(context, isWatched, async (aside) => {
+    const state = await readProject(aside, given, choice.services)
     const needed =
       !flags.on('no-deps') &&
-      (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }))
+      (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }, state))
     if (needed) await withHeldOutput(context, isWatched || fillsVolume(needed), (held) => deployProject(held, needed))
-    return (await planProject(aside, given, { ...choice, extent: 'services', isOneOff: true }))!
+    return (await planProject(
+      aside,
+      given,
+      { ...choice, extent: 'services', isOneOff: true },
+      needed ? undefined : state,
+    ))!
   })
   const { Actions, ImageVolumes, FeatureLevel = 0 } = planned.prepared.plan
   const outside = FeatureLevel >= LEVELS.externalServices && standsForText(planned.prepared.desired.services[0]!.Spec)

@@ -78,24 +78,43 @@ export interface PlannedProject {
   readonly skipped: readonly string[]
 }
 
-/** @returns undefined if `choice` leaves no service to deploy */
-export async function planProject(
-  context: Context,
-  given: Flags,
-  choice: ProjectChoice,
-): Promise<PlannedProject | undefined> {
-  const isDryRun = given.on('dry-run')
-  const project = await findProject(context, given, choice.services)
-  const { name: stack, settings } = project
+/** A project's files, and the state of the cluster that a plan starts from. */
+export interface ProjectState extends Pick<PlannedProject, 'project' | 'info' | 'current' | 'nodes'> {
+  readonly known: readonly VolumeJson[]
+  /** undefined for an admin */
+  readonly role: string | undefined
+  readonly loaded: ReturnType<typeof loadProject>
+}
+
+export async function readProject(context: Context, given: Flags, services?: readonly string[]): Promise<ProjectState> {
+  const project = await findProject(context, given, services)
   const client = await context.client()
   const info = await requireManager(client)
-  const current = (await stackServices(client, stack)).map(({ Spec }) => Spec)
+  const current = (await stackServices(client, project.name)).map(({ Spec }) => Spec)
   const [known, nodes, role] = await Promise.all([
     clusterVolumes(client),
     client.json<readonly NodeJson[]>('GET', '/nodes'),
     restrictedRole(client),
   ])
-  const loaded = loadProject(project, deployedProject(stack, current, known))
+  const loaded = loadProject(project, deployedProject(project.name, current, known))
+  return { project, info, current, known, nodes, role, loaded }
+}
+
+/**
+ * @param state saves reading it again, if the caller has changed nothing since
+ * @returns undefined if `choice` leaves no service to deploy
+ */
+export async function planProject(
+  context: Context,
+  given: Flags,
+  choice: ProjectChoice,
+  state?: ProjectState,
+): Promise<PlannedProject | undefined> {
+  const isDryRun = given.on('dry-run')
+  const { project, info, current, known, nodes, role, loaded } =
+    state ?? (await readProject(context, given, choice.services))
+  const { name: stack, settings } = project
+  const client = await context.client()
   if (loaded.model.services.size === 0)
     throw new CliError('no service is selected: add one, or enable one with --profile')
   const isDeployed = (key: string): boolean => current.some(({ Name }) => Name === scopedName(stack, key))
