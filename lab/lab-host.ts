@@ -50,7 +50,7 @@ const STOP_MS = 90_000
 
 export const swarmdProgram = join(projectRoot, 'dist/swarmd.mjs')
 export const swarmctlProgram = join(projectRoot, 'dist/swarmctl.mjs')
-/** Runs `swarmctlProgram` with Node's compile cache, as the installed command does. */
+/** Runs `swarmctlProgram` with a cache of its compiled code, as the installed command does. */
 export const swarmctlLauncher = join(projectRoot, 'dist/swarmctl-launcher.cjs')
 
 export class LabHost {
