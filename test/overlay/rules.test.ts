@@ -602,7 +602,7 @@ t.test('reads packets and connections of stopping tasks from the output of nft a
 t.test("finds missing rules and elements in nft's listing of the host's table", async (t) => {
   const rules = rulesByChain(hostTable(config))
   t.equal(rules.get('postrouting'), 4)
-  t.equal(rules.get('raw_output'), 9)
+  t.equal(rules.get('raw_output'), 10)
   const listing = (forward: string, ports: string) => `table inet swarmctl {
 	set ports {
 		type inet_proto . inet_service${ports}

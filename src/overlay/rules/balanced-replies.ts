@@ -93,7 +93,10 @@ table ${ref} {
   chain prerouting {
     # to this node itself, broadcast and multicast
     meta pkttype != other accept
-    ${both((family) => `${ofReply(family)} @balanced${family} goto answer`)}
+    ${ofReply(4)} @balanced4 goto answer
+    # a shortcut for the most common packets, which no rule below would change
+    ip frag-off & 0x3fff == 0 tcp flags & (syn | ack) != syn accept
+    ${ofReply(6)} @balanced6 goto answer
     # a new direct connection to a task from a client port that was noted before: its replies must not be translated
     ${both((family) => `tcp flags & (syn | ack) == syn ${forget(family)}`)}
     ${both((family) => `meta l4proto udp ${ofRequest(family)} @balanced${family} ${forget(family)}`)}

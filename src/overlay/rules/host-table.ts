@@ -98,6 +98,8 @@ table inet ${name} {
 
   chain raw_output {
     type filter hook output priority ${BEFORE_CONNTRACK}; policy accept;
+    # A shortcut for the most common tunnel packets, to which the rules below would give the same verdict.
+    udp dport ${config.dataPathPort} udp dport != @tunnels_sealed ip daddr != ${dataPlaneLinkAddress} ip daddr @nodes4 oifname != "${WIREGUARD_DEVICES}" ${tunnelVerdict('out')}
     # Only packets from a program's socket in this namespace have a user, so those of our tunnels have none. Those of the host's own
     # VXLANs do, and may use the port of unencrypted overlays.
     udp dport @tunnels_sealed meta skuid >= 0 jump program_to_tunnel
@@ -130,13 +132,6 @@ ${tunnelTrackingChains(config, WIREGUARD_DEVICES)}
     iifname "${link}" meta l4proto tcp dnat ip to ip daddr map @gateway_bridge
   }
 
-  # Tailscale drops input from 100.64.0.0/10 on other links than its own. No rule can overrule that, but VXLAN ignores a packet's source.
-  chain before_tailscale {
-    type filter hook input priority mangle; policy accept;
-    ip saddr @renamed_sources udp dport ${config.encryptedPort} ip saddr set ${dataPlaneLinkAddress}
-    iifname "${WIREGUARD_DEVICES}" udp dport @renamed_ports ip saddr set ${dataPlaneLinkAddress}
-  }
-
   chain output {
     type nat hook output priority -101; policy accept;
     ip daddr ${dataPlaneLinkAddress} udp dport @tunnels dnat ip to 127.0.0.1
@@ -148,7 +143,11 @@ ${tunnelTrackingChains(config, WIREGUARD_DEVICES)}
   }
 
   chain input {
-    type filter hook input priority filter; policy accept;
+    type filter hook input priority mangle; policy accept;
+    # Tailscale's later chain drops input from 100.64.0.0/10 on other links than its own. No rule can overrule that, but VXLAN ignores a
+    # packet's source.
+    udp dport ${config.encryptedPort} ip saddr @renamed_sources ip saddr set ${dataPlaneLinkAddress}
+    iifname "${WIREGUARD_DEVICES}" udp dport @renamed_ports ip saddr set ${dataPlaneLinkAddress}
     # IPv6 cannot route packets from ::1 to another device: refuse them, so that clients try 127.0.0.1
     iifname "lo" ip6 daddr ::1 meta l4proto tcp meta l4proto . th dport @ports reject with tcp reset
     # The chain raw guards the host's own addresses, but a VXLAN also receives broadcasts and multicasts.

@@ -44,12 +44,12 @@ export function tunnelTrackingChains({ dataPathPort, encryptedPort }: DataPlaneC
   return [
     ...TUNNEL_WAYS.map(beforeFirewall),
     afterFirewall('input', [
-      `udp dport != ${dataPathPort} accept`,
+      `th dport != ${dataPathPort} accept`,
       `iifname "${wireguardLinks}" ${count('wireguard_in')}`,
       `iif != "lo" ${count('in')}`,
     ]),
     afterFirewall('output', [
-      'udp dport != @tunnels accept',
+      'th dport != @tunnels accept',
       `oifname "${wireguardLinks}" ${count('wireguard_out')}`,
       `oif != "lo" ip daddr @nodes4 ${count('out')}`,
       `oif != "lo" ip6 daddr @nodes6 ${count('out')}`,
@@ -91,10 +91,12 @@ function moveTwoBytes(from: number, to: number): string {
 }
 
 function restoringPort(hook: string, ports: readonly string[]): string {
-  return chain(`${hook}_restore_port`, [
+  const rules = ports.map((port) => `udp dport ${port} ${moveTwoBytes(RESERVED, SOURCE_PORT)} accept`)
+  const base = chain(`${hook}_restore_port`, [
     `type filter hook ${hook} priority ${CONNTRACK_PRIORITY + 1}; policy accept;`,
-    ...ports.map((port) => `udp sport 0 udp dport ${port} ${moveTwoBytes(RESERVED, SOURCE_PORT)} accept`),
+    `udp sport 0 goto ${hook}_hidden_port`,
   ])
+  return `${chain(`${hook}_hidden_port`, rules)}${base}`
 }
 
 /**
