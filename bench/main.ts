@@ -1,7 +1,7 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, writes (cold: only its first part), secrets, deploy, update, stopping, image,
+ *   --only NAME   standing, idle, command, daily, writes (cold: only its first part), secrets, deploy, update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
  *                 may be repeated;
@@ -25,6 +25,7 @@ import { Lab } from '../lab/lab.ts'
 import { trustRegistry } from '../test/e2e/support/registry.ts'
 import { backups } from './commands/backups.ts'
 import { command } from './commands/command.ts'
+import { daily } from './commands/daily.ts'
 import { dump } from './commands/dump.ts'
 import { project } from './commands/project.ts'
 import { up } from './commands/up.ts'
@@ -71,7 +72,7 @@ import { update } from './tasks/update.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, idle, command, coldWrites, writes, secrets, deploy],
+  ...[standing, idle, command, daily, coldWrites, writes, secrets, deploy],
   ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power, boot],
   ...[overlay, encryption, dump, start, resume, spreading, tables, dns, routes, sites, placement, scale],
   ...[endurance, stack, project, up, cause, churn, backups, silence, dead, bootSystemd],

@@ -6,11 +6,10 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { swarmctlProgram } from '../../lab/lab-host.ts'
-import { projectRoot } from '../../lab/layout.ts'
 import { productNode } from '../../lab/product-node.ts'
-import { must } from '../../lab/run.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from '../support/measure.ts'
 import { processorMs } from '../support/usage.ts'
+import { installedCommand } from './installed-command.ts'
 
 const BARE = 'node -e 0'
 const ROUNDS = 40
@@ -20,11 +19,10 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   const client = (await bench.ours.leader()).clientEnv('swarmd')
   const env = { ...client, PATH: `${dirname(productNode)}:${client.PATH}` }
   const folder = mkdtempSync(join(tmpdir(), 'command-'))
-  const [packaged, fromNpm] = [join(folder, 'usr/bin/swarmctl'), join(folder, 'swarmctl.mjs')]
+  const fromNpm = join(folder, 'swarmctl.mjs')
   const [ofPackage, ofNpm] = [new Values(), new Values()]
   try {
-    await must([join(projectRoot, 'scripts/install.sh')], { env: { ...env, DESTDIR: folder, PREFIX: '/usr' } })
-    await must([packaged, '--version'], { env }) // fills the cache
+    const packaged = await installedCommand(folder, env)
     copyFileSync(swarmctlProgram, fromNpm)
     for (const _ of rounds(bench, ROUNDS)) {
       ofPackage.add(bench.ours.title, await processorMs([packaged, 'node', 'ls'], env))

@@ -54,13 +54,29 @@ export function cpuMs(pids: readonly number[]): number {
   return sum(ticks) * MS_PER_TICK
 }
 
+export interface TimedRun {
+  readonly stdout: string
+  readonly elapsedMs: number
+  /** the user and system time of the program and its children */
+  readonly processorMs: number
+  readonly stderr: string
+}
+
+/** @throws if the program fails */
+export async function timedRun(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<TimedRun> {
+  const script = 'TIMEFORMAT="%3R %3U %3S"; time "$@"'
+  const { code, stdout, stderr } = await run(['bash', '-c', script, 'bash', ...argv], { env: { ...env, LC_ALL: 'C' } })
+  const times = /(\d+\.\d+) (\S+) (\S+)\n$/.exec(stderr)
+  if (code !== 0 || !times) throw new Error(`${argv.join(' ')} failed: ${stderr}`)
+  const [elapsedMs = 0, ...usedMs] = times.slice(1).map((seconds) => Number(seconds) * 1000)
+  return { stdout, elapsedMs, processorMs: sum(usedMs), stderr: stderr.slice(0, times.index) }
+}
+
 /** Runs a program, and returns the user and system time of it and its children. @throws if it fails or warns */
 export async function processorMs(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
-  const script = 'TIMEFORMAT="%3U %3S"; time "$@" >/dev/null'
-  const { code, stderr } = await run(['bash', '-c', script, 'bash', ...argv], { env: { ...env, LC_ALL: 'C' } })
-  const seconds = stderr.trim().split(' ').map(Number)
-  if (code !== 0 || seconds.length !== 2) throw new Error(`${argv.join(' ')} failed: ${stderr}`)
-  return sum(seconds) * 1000
+  const result = await timedRun(argv, env)
+  if (result.stderr.trim() !== '') throw new Error(`${argv.join(' ')} has warned: ${result.stderr}`)
+  return result.processorMs
 }
 
 /** How often the threads of the processes have gone to sleep, and so how often they were woken. */
