@@ -124,14 +124,15 @@ t.test('10,000 volumes', { ...LONG }, async (t) => {
   for (const host of [n2, n3]) {
     await host.stopEngine()
     await shell(host, `cd ${host.paths.engineData}/volumes; seq -f many%g/_data/x 5000 | xargs mkdir -p`)
-    await host.startEngine()
   }
-  const foundMs = await timeMs(() =>
-    lab.until(
+  // The time includes the engines' start, because a node reports its volumes as soon as its own engine answers.
+  const foundMs = await timeMs(async () => {
+    await Promise.all([n2.startEngine(), n3.startEngine()])
+    await lab.until(
       'all are recorded',
       async () => (await lab.swarmctl('volume ls -q')) !== '' && (await count()) === 10_000,
-    ),
-  )
+    )
+  })
   const [storeMs, commandMs] = [await timeMs(count), await timeMs(() => lab.swarmctl('volume ls'))]
   t.equal(await count(), 10_000)
   t.comment(

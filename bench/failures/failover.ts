@@ -1,4 +1,7 @@
-/** Measures how long writes fail after the leader's daemon was killed or its network cable was cut. */
+/**
+ * Measures how long writes fail after the leader's daemon was killed or its network cable was cut. The time begins before the fault, and
+ * the first write after it is in place, so that the old leader can acknowledge none.
+ */
 import { setMaxListeners } from 'node:events'
 import { callApi } from '../../lab/engine-api.ts'
 import { type BenchCluster, pause, until } from '../support/bench-cluster.ts'
@@ -23,12 +26,12 @@ const TARGET_CUT = { worst: 3 } as const
 
 type Attempts = (typeof ATTEMPTS)[keyof typeof ATTEMPTS]
 
-/** Creates services through each of `sockets` in turn until one is acknowledged. @returns milliseconds */
-async function firstWriteMs(sockets: readonly string[], attemptPrefix: string, attempts: Attempts): Promise<number> {
+/** Creates services through each of `sockets` in turn until one is acknowledged. @returns the time of that */
+async function firstWriteAtMs(sockets: readonly string[], attemptPrefix: string, attempts: Attempts): Promise<number> {
   const startedMs = performance.now()
   const stop = new AbortController()
   setMaxListeners(attempts.pendingMax * 2, stop.signal)
-  let tookMs: number | undefined
+  let writtenMs: number | undefined
   let pending = 0
   const attempt = async (number: number): Promise<void> => {
     pending++
@@ -36,30 +39,29 @@ async function firstWriteMs(sockets: readonly string[], attemptPrefix: string, a
       const body = serviceSpec(`${attemptPrefix}${number}`, { replicas: 0 })
       const socketPath = sockets[number % sockets.length] ?? ''
       const call = { method: 'POST', path: '/services/create', body, signal: stop.signal }
-      if ((await callApi(socketPath, call)).status === 201) tookMs ??= performance.now() - startedMs
+      if ((await callApi(socketPath, call)).status === 201) writtenMs ??= performance.now()
     } catch {
       // the daemon refused, or the attempt was cancelled
     } finally {
       pending--
     }
   }
-  for (let number = 0; tookMs === undefined; number++) {
+  for (let number = 0; writtenMs === undefined; number++) {
     if (performance.now() - startedMs > DEADLINE_MS)
       throw new Error(`no write succeeded within ${DEADLINE_MS / 1000} s`)
     if (pending < attempts.pendingMax) void attempt(number)
     await pause(attempts.everyMs)
   }
   stop.abort()
-  return tookMs
+  return writtenMs
 }
 
 async function failed(cluster: BenchCluster, how: 'kill' | 'cut', prefix: string): Promise<number> {
-  const leader = await cluster.leader()
+  const leader = await cluster.agreedLeader()
   const sockets = cluster.lab.managers.filter((host) => host !== leader).map((host) => cluster.socket(host))
-  // the sockets were prepared before, so that the measured time begins with the fault
-  const done = how === 'kill' ? cluster.killDaemon(leader) : cluster.lab.cut(leader.name)
-  const tookMs = await firstWriteMs(sockets, prefix, ATTEMPTS[how])
-  await done
+  const faultMs = performance.now()
+  await (how === 'kill' ? cluster.killDaemon(leader) : cluster.lab.cut(leader.name))
+  const tookMs = (await firstWriteAtMs(sockets, prefix, ATTEMPTS[how])) - faultMs
   await (how === 'kill' ? cluster.startDaemon(leader) : cluster.lab.heal(leader.name))
   // A new leader may call a manager reachable that still reads its log. The next fault would then leave no majority.
   await until('the former leader answers', () => cluster.api(leader, 'GET', '/nodes').then(() => true))

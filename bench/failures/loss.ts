@@ -6,7 +6,7 @@
 import type { LabHost } from '../../lab/lab-host.ts'
 import { type BenchCluster, pause, until } from '../support/bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sampleOf, sides, Values } from '../support/measure.ts'
-import { allRun, createService, removeServices, serviceSpec, tasksThatRun } from '../support/services.ts'
+import { allRun, createService, removeServices, serviceSpec, tasksOf, tasksThatRun } from '../support/services.ts'
 
 const REPLICAS = 10
 const ROUNDS = 3
@@ -49,14 +49,15 @@ async function lostMs(cluster: BenchCluster, kind: Kind): Promise<number> {
   const gone = await nodeId(cluster, worker)
   const id = await createService(cluster, leader, serviceSpec('lost', { replicas: REPLICAS }))
   await allRun(cluster, leader, id, REPLICAS)
+  if (!(await tasksThatRun(cluster, leader, id)).some((task) => task.NodeID === gone))
+    throw new Error(`${cluster.title}: ${worker.name} has no task to lose`)
   const startedMs = performance.now()
-  const done = kind === 'cut' ? cluster.lab.cut(worker.name) : killAll(cluster, worker)
+  await (kind === 'cut' ? cluster.lab.cut(worker.name) : killAll(cluster, worker))
   await until('all replicas run elsewhere', async () => {
     const tasks = await tasksThatRun(cluster, leader, id)
     return tasks.filter((task) => task.NodeID !== gone).length === REPLICAS
   })
   const tookMs = performance.now() - startedMs
-  await done
   await (kind === 'cut' ? cluster.lab.heal(worker.name) : worker.boot({ swarmd: cluster.to === 'swarmd' }))
   await cluster.whole()
   await removeServices(cluster)
@@ -73,7 +74,7 @@ async function movedTasks(cluster: BenchCluster): Promise<number> {
   if (!one || !other) throw new Error('the lab has fewer than two workers')
   const id = await createService(cluster, leader, serviceSpec('staying', { replicas: REPLICAS }))
   await allRun(cluster, leader, id, REPLICAS)
-  const before = new Set((await tasksThatRun(cluster, leader, id)).map((task) => task.ID))
+  const before = new Set((await tasksOf(cluster, leader, id)).map((task) => task.ID))
   await Promise.all([
     one
       .killSwarmd()
@@ -85,7 +86,8 @@ async function movedTasks(cluster: BenchCluster): Promise<number> {
       .then(() => other.startSwarmd()),
   ])
   await cluster.whole()
-  const after = await tasksThatRun(cluster, leader, id)
+  // A successor counts in any state: it may not run yet, or may have yielded to the task that has returned.
+  const after = await tasksOf(cluster, leader, id)
   await removeServices(cluster)
   return after.filter((task) => !before.has(task.ID)).length
 }

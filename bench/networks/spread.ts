@@ -8,7 +8,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { type BenchCluster, pause, until } from '../support/bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sampleOf } from '../support/measure.ts'
-import { createService, removeServices, serviceSpec, tasksThatRun } from '../support/services.ts'
+import { containers, createService, removeServices, serviceSpec, tasksThatRun } from '../support/services.ts'
 
 const NETWORK = 'bench-spread'
 const CHANGES = 4
@@ -136,6 +136,8 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
         left--
         const withdrawal = await spread(watches, () => update(ours, leader, id, wanted(left, labels)))
         bench.say(`an end point: ${describe(withdrawal)}`)
+        // The end of the container changes a kernel too, which must not count for the next change.
+        await until('the container has stopped', async () => (await containers(ours, 'running')) === left)
         records.push(record)
         withdrawals.push(withdrawal)
       }

@@ -89,12 +89,25 @@ export class BenchCluster {
   async leader(): Promise<LabHost> {
     return until('the cluster has a leader', async () => {
       for (const host of this.lab.managers) {
-        const nodes = await this.api<NodeObject[]>(host, 'GET', MANAGERS).catch(() => [])
-        const leader = nodes.find((node) => node.ManagerStatus?.Leader)
-        if (leader) return this.lab.host(leader.Description.Hostname)
+        const leader = await this.#leaderSeenBy(host)
+        if (leader) return leader
       }
       return undefined
     })
+  }
+
+  /** The leader that all managers report. One that has just returned may still name its predecessor. */
+  async agreedLeader(): Promise<LabHost> {
+    return until('all managers name the same leader', async () => {
+      const [first, ...others] = await Promise.all(this.lab.managers.map((host) => this.#leaderSeenBy(host)))
+      return others.every((other) => other?.name === first?.name) && first
+    })
+  }
+
+  async #leaderSeenBy(host: LabHost): Promise<LabHost | undefined> {
+    const nodes = await this.api<NodeObject[]>(host, 'GET', MANAGERS).catch(() => [])
+    const leader = nodes.find((node) => node.ManagerStatus?.Leader)
+    return leader && this.lab.host(leader.Description.Hostname)
   }
 
   /** Waits until all nodes are ready, all managers are reachable, and one of them leads. */

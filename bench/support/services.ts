@@ -42,14 +42,18 @@ export interface TaskObject {
   readonly DesiredState: string
 }
 
+export function tasksOf(cluster: BenchCluster, host: LabHost, serviceId: string): Promise<readonly TaskObject[]> {
+  const filters = encodeURIComponent(JSON.stringify({ service: [serviceId] }))
+  return cluster.api(host, 'GET', `/tasks?filters=${filters}`)
+}
+
 /** The service's tasks that run and are supposed to run, as `host` reports them. */
 export async function tasksThatRun(
   cluster: BenchCluster,
   host: LabHost,
   serviceId: string,
 ): Promise<readonly TaskObject[]> {
-  const filters = encodeURIComponent(JSON.stringify({ service: [serviceId] }))
-  const tasks = await cluster.api<readonly TaskObject[]>(host, 'GET', `/tasks?filters=${filters}`)
+  const tasks = await tasksOf(cluster, host, serviceId)
   return tasks.filter((task) => task.Status.State === 'running' && task.DesiredState === 'running')
 }
 

@@ -96,8 +96,9 @@ async function gapMs({ lab }: BenchCluster, host: LabHost, replace: () => Promis
     async () => {
       await pause(MARGIN_MS)
       await replace()
-      await pause(MARGIN_MS)
+      // A gap counts only if an answer follows it.
       await untilAnswered(lab, [host])
+      await pause(MARGIN_MS)
     },
   )
   return Math.max(...answeredAtMs.map((atMs, index) => atMs - (answeredAtMs[index - 1] ?? atMs)))

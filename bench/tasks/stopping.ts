@@ -9,6 +9,7 @@ import { type Bench, type Figure, type Measure, rounds, sides, Values } from '..
 import { allRun, containers, createService, type ServiceSpec, tasksThatRun } from '../support/services.ts'
 
 const JOB_SECONDS = 40
+const FINISHING = 'finishing'
 const GRACE_NS = 600e9
 /** A crash within the default monitor period would pause the update. */
 const AFTER_MONITOR_MS = 6_000
@@ -40,10 +41,11 @@ class Trial {
   async sharedVolume(): Promise<number> {
     const worker = { name: 'worker', version: 1, stopSeconds: JOB_SECONDS, volume: 'uploads' }
     const web = { ...worker, name: 'web', stopSeconds: 0 }
-    const workerId = await this.#create(worker)
+    await this.#create(worker)
     const webId = await this.#create(web)
     await this.#update({ ...worker, version: 2 })
-    await until('the worker stops', async () => (await this.#running(workerId)).length === 0)
+    // The cluster gives a task up some time before its container gets the signal.
+    await until('the old worker finishes its job', () => this.#isFinishing(worker))
     const seconds = await this.#replacedAfter(webId, () => this.#update({ ...web, version: 2 }))
     await this.#removeAll()
     return seconds
@@ -54,6 +56,7 @@ class Trial {
     const idle = { ...busy, version: 2, stopSeconds: 0 }
     const id = await this.#create(busy)
     await this.#replacedAfter(id, () => this.#update(idle))
+    await until('the old worker finishes its job', () => this.#isFinishing(busy))
     await pause(AFTER_MONITOR_MS)
     const crash = await this.#replacedAfter(id, () => this.#kill('version=2'))
     const rollback = await this.#replacedAfter(id, () => this.#update(idle, '&rollback=previous'))
@@ -64,7 +67,7 @@ class Trial {
   #specOf({ name, version, stopSeconds, volume, order = 'stop-first' }: Program): ServiceSpec {
     const ContainerSpec = {
       Image: 'busybox:latest',
-      Command: ['sh', '-c', `trap 'sleep ${stopSeconds}; exit 0' TERM; sleep 3600 & wait`],
+      Command: ['sh', '-c', `trap 'echo ${FINISHING}; sleep ${stopSeconds}; exit 0' TERM; sleep 3600 & wait`],
       Labels: { version: `${version}` },
       StopGracePeriod: GRACE_NS,
       Mounts: volume ? [{ Type: 'volume', Source: volume, Target: '/data' }] : [],
@@ -108,12 +111,23 @@ class Trial {
     return (performance.now() - startedMs) / 1000
   }
 
+  /** Whether the program's container has got its stop signal, and still runs. */
+  async #isFinishing({ name, version }: Program): Promise<boolean> {
+    const [id] = await this.#runningContainers(`com.docker.swarm.service.name=${name}`, `version=${version}`)
+    if (id === undefined) return false
+    const { body } = await callApi(this.#host.paths.engineSocket, { path: `/containers/${id}/logs?stdout=1` })
+    return body.includes(FINISHING)
+  }
+
+  async #runningContainers(...label: readonly string[]): Promise<readonly string[]> {
+    const filters = encodeURIComponent(JSON.stringify({ label }))
+    const { body } = await callApi(this.#host.paths.engineSocket, { path: `/containers/json?filters=${filters}` })
+    return (JSON.parse(body) as readonly { readonly Id: string }[]).map(({ Id }) => Id)
+  }
+
   async #kill(label: string): Promise<void> {
-    const socket = this.#host.paths.engineSocket
-    const filters = encodeURIComponent(JSON.stringify({ label: [label] }))
-    const { body } = await callApi(socket, { path: `/containers/json?filters=${filters}` })
-    for (const { Id } of JSON.parse(body) as readonly { readonly Id: string }[])
-      await callApi(socket, { method: 'POST', path: `/containers/${Id}/kill` })
+    for (const id of await this.#runningContainers(label))
+      await callApi(this.#host.paths.engineSocket, { method: 'POST', path: `/containers/${id}/kill` })
   }
 
   /** Kills the containers, so that the next trial need not wait for their jobs. */
