@@ -16,12 +16,8 @@ export async function engineCall(socketPath: string, method: string, path: strin
   return answer.body
 }
 
-async function begin(
-  socketPath: string,
-  more: Readonly<Record<string, unknown>>,
-  networks: readonly string[] = [],
-): Promise<BareContainer> {
-  const body = { Image: 'busybox:latest', StopTimeout: 1, ...more }
+async function begin(socketPath: string, networks: readonly string[] = []): Promise<BareContainer> {
+  const body = { Image: 'busybox:latest', StopTimeout: 1 }
   const { Id: id } = JSON.parse(await engineCall(socketPath, 'POST', '/containers/create', body)) as { Id: string }
   for (const name of networks) await engineCall(socketPath, 'POST', `/networks/${name}/connect`, { Container: id })
   await engineCall(socketPath, 'POST', `/containers/${id}/start`)
@@ -51,7 +47,7 @@ export interface BareRun {
 /** Starts `count` containers, stops `stopped` of them, then stops and removes the rest. */
 export async function bareRun(lab: Lab, count: number, stopped: number): Promise<BareRun> {
   const startedMs = performance.now()
-  const made = await Promise.all(places(lab, count).map((socketPath) => begin(socketPath, {})))
+  const made = await Promise.all(places(lab, count).map((socketPath) => begin(socketPath)))
   const runningMs = performance.now()
   await Promise.all(made.slice(0, stopped).map(stop))
   const stoppedMs = performance.now()
@@ -61,31 +57,13 @@ export async function bareRun(lab: Lab, count: number, stopped: number): Promise
   return { startMs: runningMs - startedMs, stopMs: stoppedMs - runningMs, removeMs: removedMs - stoppedMs }
 }
 
-/**
- * Replaces `count` containers at once, like one round of an update: each is stopped, then its successor is created and
- * started. @returns milliseconds
- */
-export async function bareReplaceMs(lab: Lab, count: number, more: Readonly<Record<string, unknown>>): Promise<number> {
-  const before = await Promise.all(places(lab, count).map((socketPath) => begin(socketPath, more)))
-  const startedMs = performance.now()
-  const after = await Promise.all(
-    before.map(async (container) => {
-      await stop(container)
-      return begin(container.socketPath, more)
-    }),
-  )
-  const tookMs = performance.now() - startedMs
-  await Promise.all([...before, ...after].map(remove))
-  return tookMs
-}
-
 /** How many milliseconds longer a container takes to start on two of the engine's own bridges than on one, for each of `pairs` tries. */
 export async function secondLinkMs(lab: Lab, pairs: number): Promise<readonly number[]> {
   const [socketPath = ''] = places(lab, 1)
   const Name = 'bench-second'
   const startMs = async (networks: readonly string[]): Promise<number> => {
     const startedMs = performance.now()
-    const container = await begin(socketPath, {}, networks)
+    const container = await begin(socketPath, networks)
     const tookMs = performance.now() - startedMs
     await remove(container)
     return tookMs

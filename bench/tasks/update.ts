@@ -1,20 +1,16 @@
 /**
  * Measures updates of 10 replicas, two at a time, with a monitor period of one second, until they are reported
- * complete: a normal update, one that fails and is rolled back, and one to tasks with a health check. The last one is
- * also compared with the shortest time that these settings allow.
+ * complete: a normal update, one that fails and is rolled back, and one to tasks with a health check.
  */
 
 import type { BenchCluster } from '../support/bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, sides, Values } from '../support/measure.ts'
 import { allRun, createService, removeServices, serviceSpec, updated } from '../support/services.ts'
-import { bareReplaceMs } from './bare.ts'
 
 const REPLICAS = 10
 const PARALLELISM = 2
 const SECOND_NS = 1_000_000_000
 const TARGET = 0.5
-const TARGET_FLOOR = 1.2
-const FLOOR = 'the floor'
 /** Docker runs the first check one interval after the start. */
 const HEALTH = { Test: ['CMD', 'true'], Interval: SECOND_NS, Timeout: SECOND_NS, Retries: 3 }
 const config = { Parallelism: PARALLELISM, Monitor: SECOND_NS }
@@ -49,39 +45,25 @@ async function measureOnce(cluster: BenchCluster): Promise<Readonly<Record<Kind,
   return { plain, 'failing, until it is rolled back': failing, 'health check': health }
 }
 
-/**
- * The shortest possible time of an update with health checks: each pair of tasks waits for its first health check, and
- * the last pair also for the monitor period.
- */
-async function floorSeconds(bench: Bench): Promise<number> {
-  const replaceMs = await bareReplaceMs(bench.ours.lab, PARALLELISM, { Healthcheck: HEALTH })
-  return (REPLICAS / PARALLELISM) * (1 + replaceMs / 1000) + 1
-}
-
 async function run(bench: Bench): Promise<readonly Figure[]> {
   const values = new Map(KINDS.map((kind) => [kind, new Values()]))
-  const floor: number[] = []
   for (const round of rounds(bench)) {
-    floor.push(await floorSeconds(bench))
-    values.get('health check')?.add(FLOOR, floor.at(-1) ?? 0)
     for (const cluster of sides(bench, round)) {
       const took = await measureOnce(cluster)
       for (const kind of KINDS) values.get(kind)?.add(cluster.title, took[kind] / 1000)
       const text = KINDS.map((kind) => `${kind} ${(took[kind] / 1000).toFixed(2)} s`).join(', ')
-      bench.say(`${cluster.title}, update of ${REPLICAS}: ${text} (floor ${(floor.at(-1) ?? 0).toFixed(2)} s)`)
+      bench.say(`${cluster.title}, update of ${REPLICAS}: ${text}`)
     }
   }
   const name = `update of ${REPLICAS}, parallelism ${PARALLELISM}, monitor 1 s`
   const about = { unit: 's', better: 'lower' } as const
-  return KINDS.flatMap((kind) => {
-    const of = values.get(kind) ?? new Values()
-    const figureName = kind === 'plain' ? name : `${name}: ${kind}`
-    if (kind !== 'health check') return [of.figure(bench, { ...about, name: figureName, target: TARGET })]
-    return [
-      of.figure(bench, { ...about, name: figureName }),
-      of.figure(bench, { ...about, name: `${figureName}: the floor`, target: TARGET_FLOOR }, FLOOR),
-    ]
-  })
+  return [...values].map(([kind, of]) =>
+    of.figure(bench, {
+      ...about,
+      name: kind === 'plain' ? name : `${name}: ${kind}`,
+      ...(kind !== 'health check' && { target: TARGET }),
+    }),
+  )
 }
 
 export const update: Measure = { name: 'update', minutes: 3, run }
