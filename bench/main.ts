@@ -1,7 +1,8 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, daily, writes (cold: only its first part), secrets, deploy, update, stopping, image,
+ *   --only NAME   standing, idle, command, daily, writes (cold: only its first part), secrets,
+ *                 deploy (hundred: only its rows for 100 tasks), update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
  *                 may be repeated;
@@ -58,7 +59,7 @@ import { otherBuild } from './support/other-build.ts'
 import { Profiler } from './support/profiler.ts'
 import { lastResults, type Results, saveResults, table } from './support/results.ts'
 import { cause } from './tasks/cause.ts'
-import { deploy } from './tasks/deploy.ts'
+import { deploy, hundred } from './tasks/deploy.ts'
 import { idle } from './tasks/idle.ts'
 import { newImage } from './tasks/new-image.ts'
 import { resume } from './tasks/resume.ts'
@@ -72,7 +73,7 @@ import { update } from './tasks/update.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, idle, command, daily, coldWrites, writes, secrets, deploy],
+  ...[standing, idle, command, daily, coldWrites, writes, secrets, deploy, hundred],
   ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power, boot],
   ...[overlay, encryption, dump, start, resume, spreading, tables, dns, routes, sites, placement, scale],
   ...[endurance, stack, project, up, cause, churn, backups, silence, dead, bootSystemd],

@@ -13,6 +13,7 @@ const ENGINE = 'engine alone'
 const TARGETS_SWARM: Readonly<Record<number, { readonly target: number }>> = {
   10: { target: 0.9 },
   50: { target: 0.95 },
+  100: { target: 1 },
 }
 const TARGET_ENGINE = { one: 1.1, several: 1.05 } as const
 const TARGET_STOP = 0.6
@@ -20,7 +21,7 @@ const TARGET_STOP = 0.6
  * The numbers of replicas that are measured in each round. Small numbers occur several times, because they take little
  * time.
  */
-const SIZES: readonly number[] = [1, 10, 50, 1, 100, 10, 1]
+const SIZES: readonly number[] = [1, 10, 1, 50, 10, 1]
 const QUICK_SIZES: readonly number[] = [1, 10, 50]
 const REMOVED = 50
 const SCALED = { from: 100, to: 10 } as const
@@ -74,8 +75,7 @@ export async function deployed(
   return (await measureOnce(cluster, replicas, more)).runMs
 }
 
-async function run(bench: Bench): Promise<readonly Figure[]> {
-  const sizes = bench.quick ? QUICK_SIZES : SIZES
+async function run(bench: Bench, sizes: readonly number[], turns: Iterable<number>): Promise<readonly Figure[]> {
   const starts = new Map([...new Set(sizes)].toSorted((a, b) => a - b).map((size) => [size, new Values()]))
   const shares = new Map([...starts.keys()].map((size) => [size, new Values()]))
   const scaled = new Values()
@@ -99,16 +99,10 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
     if (replicas === SCALED.from) scaled.add(ENGINE, bare.stopMs / 1000)
     if (replicas === REMOVED) removed.add(ENGINE, bare.removeMs / 1000)
   }
-  let step = 0
-  for (const _ of rounds(bench)) {
-    for (const replicas of sizes) {
-      const steps = [
-        () => measureEngine(replicas),
-        ...sides(bench, 0).map((cluster) => () => measure(cluster, replicas)),
-      ]
-      // the order rotates, so that the engines alone and each cluster are measured first equally often
-      for (const at of steps.keys()) await steps[(at + step) % steps.length]?.()
-      step++
+  for (const round of turns) {
+    for (const [at, replicas] of sizes.entries()) {
+      for (const cluster of sides(bench, round + at)) await measure(cluster, replicas)
+      if (round === 0 || bench.hasTime()) await measureEngine(replicas)
     }
   }
   const figures = [...starts].flatMap(([replicas, values]) => {
@@ -138,4 +132,16 @@ async function run(bench: Bench): Promise<readonly Figure[]> {
   return figures
 }
 
-export const deploy: Measure = { name: 'deploy', minutes: 5, run }
+export const deploy: Measure = {
+  name: 'deploy',
+  minutes: 4,
+  run: (bench) => run(bench, bench.quick ? QUICK_SIZES : SIZES, rounds(bench)),
+}
+
+/** Its rounds differ so much that all of them run, even if the time is over. */
+export const hundred: Measure = {
+  name: 'hundred',
+  partOf: 'deploy',
+  minutes: 3,
+  run: async (bench) => (bench.quick ? [] : run(bench, [SCALED.from], Array(bench.runs).keys())),
+}
