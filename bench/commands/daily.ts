@@ -63,6 +63,7 @@ interface Command {
   readonly isOneOff?: boolean
 }
 
+const argvOf = ({ argv }: Tool, words: string): readonly string[] => [...argv, ...words.split(' ')]
 const idsOf = (containers: readonly Container[]): readonly string[] => containers.map(({ Id }) => Id).toSorted()
 const hasWeb = (containers: readonly Container[]): boolean => containers.some(({ Names }) => /web/.test(Names.join()))
 
@@ -86,7 +87,7 @@ async function containersOf(host: LabHost, { project }: Tool): Promise<readonly 
 async function measureOnce(host: LabHost, tool: Tool, { words, hasWorked, isOneOff }: Command): Promise<TimedRun> {
   const running = (all: readonly Container[]): readonly Container[] => all.filter(({ State }) => State === 'running')
   const known = await containersOf(host, tool)
-  const result = await timedRun([...tool.argv, ...words.split(' ')], tool.env)
+  const result = await timedRun(argvOf(tool, words), tool.env)
   const after = running(await containersOf(host, tool))
   if (!hasWorked({ stdout: result.stdout, before: running(known), after })) {
     const names = after.flatMap(({ Names }) => Names).join(', ')
@@ -122,7 +123,7 @@ async function compare(bench: Bench, lab: Lab, folder: string): Promise<readonly
   const host = await cluster.leader()
   const tools = await toolsOf(cluster, host, folder)
   for (const tool of tools) {
-    await must([...tool.argv, 'up', '-d', '--wait'], { env: tool.env })
+    await must(argvOf(tool, 'up -d --wait'), { env: tool.env })
     // Daily commands find their caches filled.
     for (const command of COMMANDS) await measureOnce(host, tool, command)
   }
