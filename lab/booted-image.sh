@@ -12,6 +12,10 @@ packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,appa
 packages+=,docker.io,docker-cli,busybox-static,iproute2,nftables,iptables,conntrack,procps,wireguard-tools,rsync,nfs-kernel-server
 packages+=,restic,selinux-policy-default,policycoreutils
 
+# Several test files may ask at once, and an image must not be replaced while a machine boots from it.
+exec 9>"$folder.lock"
+flock 9
+if [ -d "$folder" ]; then exit 0; fi
 rm -rf "$work"
 mkdir -p "$work"
 ssh-keygen -q -t ed25519 -N '' -f "$work/key"
@@ -45,5 +49,5 @@ mv "$root"/boot/initrd.img-* "$work/initrd.img"
 # Here, because labelling in the emulator would take minutes and a second boot.
 chroot "$root" sh -c 'cd /etc/selinux/default && setfiles -m -F -c policy/policy.* contexts/files/file_contexts /'
 mke2fs -q -t ext4 -d "$root" "$work/disk.img" 6G
-rm -rf "$root" "$folder"
+rm -rf "$root"
 mv "$work" "$folder"
