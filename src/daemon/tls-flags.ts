@@ -2,12 +2,12 @@
 // certificate files, swarmd uses certificates from the cluster's CA.
 
 import { existsSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { createSecureContext, type TlsOptions } from 'node:tls'
 import { LIMITS } from '../api/limits.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { readFileWithin } from '../lib/files/read-file.ts'
+import { homeFolder } from '../lib/process/home-folder.ts'
 
 export interface TlsFlags {
   readonly tls?: boolean | undefined
@@ -39,7 +39,7 @@ export function apiTls(flags: TlsFlags, environment: NodeJS.ProcessEnv): ApiTls 
     }
     return { kind: 'off', isMeant: tls === false }
   }
-  const folder = environment.DOCKER_CERT_PATH || environment.DOCKER_CONFIG || join(homedir(), '.docker')
+  const folder = environment.DOCKER_CERT_PATH || environment.DOCKER_CONFIG || join(homeFolder(), '.docker')
   const byDefault = (name: string) => (existsSync(join(folder, name)) ? join(folder, name) : '')
   const certFile = tlscert ?? byDefault('cert.pem')
   const keyFile = tlskey ?? byDefault('key.pem')

@@ -1,13 +1,13 @@
 // The user's ~/.docker/config.json: registry logins, default formats of tables, the current context.
 
 import { statSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { RegistryLogin } from '../../api/images/registry-login.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { corruptBase64At } from '../../lib/go-text/base64.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { homeFolder } from '../../lib/process/home-folder.ts'
 import type { Environment } from '../line/flags.ts'
 import { readText } from '../line/text-file.ts'
 import { firstJsonValue, JsonFields } from './go-json.ts'
@@ -35,7 +35,7 @@ export interface DockerConfig extends Readonly<Partial<Record<(typeof TEXT_SETTI
 
 export function configDirectory(environment: Environment, flag: string | undefined): string {
   const home = IS_WINDOWS ? environment.USERPROFILE : environment.HOME
-  return flag || environment.DOCKER_CONFIG || join(home || homedir(), '.docker')
+  return flag || environment.DOCKER_CONFIG || join(home || homeFolder(), '.docker')
 }
 
 /** An absent or empty file is an empty configuration. A broken one gives a warning and what can be read of it, as in the docker CLI. */

@@ -3,13 +3,14 @@
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { homedir, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { tarOf } from '../../../../lib/encoding/write-tar.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
 import { writeFileDurably } from '../../../../lib/files/durable-file.ts'
+import { homeFolder } from '../../../../lib/process/home-folder.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 
@@ -35,7 +36,7 @@ export async function nodeArchive(
   programs: string,
 ): Promise<Buffer> {
   const name = `${release.version}-${architecture}`
-  const cached = join(context.environment.HOME || homedir(), '.cache', 'swarmctl', `node-${name}.tgz`)
+  const cached = join(context.environment.HOME || homeFolder(), '.cache', 'swarmctl', `node-${name}.tgz`)
   if (existsSync(cached)) return readFileSync(cached)
   const fetched = join(programs, '..', '.build', 'tools', 'node', name)
   if (existsSync(join(fetched, 'npm.tgz'))) return readFileSync(join(fetched, 'npm.tgz'))
