@@ -65,17 +65,51 @@ t.test('the cache lies only in a home that no other user can change', async (t) 
   t.same(await filesAfterStart((home) => writeFileSync(join(home, '.cache'), '')), ['.cache'], 'no place for it')
 })
 
-t.test('a cache is written once for each subcommand, and not after a failure', async (t) => {
+t.test('NODE_COMPILE_CACHE gives a cache to an account without a private home', async (t) => {
+  const NODE_COMPILE_CACHE = newHome()
+  await must([productNode, swarmctlLauncher, 'node', '--help'], { env: { HOME: '/nonexistent', NODE_COMPILE_CACHE } })
+  t.ok(filesIn(NODE_COMPILE_CACHE).includes(`swarmctl-${process.geteuid?.()}/node.v8`))
+})
+
+t.test('a cache is written once for the failures of each subcommand, and once for its successes', async (t) => {
   const home = newHome()
-  t.match(await run([productNode, swarmctlLauncher, 'nod'], { env: { HOME: home } }), { code: 1 })
-  t.same(filesIn(home), [])
+  const fail = async (): Promise<number> => {
+    const argv = [productNode, swarmctlLauncher, `-Hunix://${home}/missing.sock`, 'node', 'ls']
+    t.match(await run(argv, { env: { HOME: home } }), { code: 1 })
+    return statSync(cacheIn(home)).ino
+  }
+  const failed = await fail()
+  t.equal(await fail(), failed)
   await launch(home)
   const first = statSync(cacheIn(home))
+  t.not(first.ino, failed)
   await launch(home, ['--context', 'default', '--debug', 'node', 'ls', '--help'])
   t.equal(statSync(cacheIn(home)).ino, first.ino)
   await launch(home, ['node', 'ps', '--help'])
   t.ok(statSync(cacheIn(home)).size > first.size)
   t.same(readdirSync(dirname(cacheIn(home))), ['node.v8'])
+})
+
+t.test('rare commands share a cache, and the draft of a killed command does not stay', async (t) => {
+  const home = newHome()
+  const caches = dirname(cacheIn(home))
+  await launch(home, ['volume', '--help'])
+  writeFileSync(join(caches, 'other.v8.draft'), 'unfinished')
+  await launch(home, ['backup', '--help'])
+  t.same(readdirSync(caches), ['other.v8'])
+})
+
+t.test('a copy of the launcher says that it needs a link', async (t) => {
+  const copy = join(newHome(), 'copy.cjs')
+  copyFileSync(swarmctlLauncher, copy)
+  t.match(await run([productNode, copy]), { code: 1, stderr: /^swarmctl: cannot read .* make a link.*\n$/ })
+})
+
+t.test('a uid without a home folder gets as far as its daemon', { skip: !isRoot && 'needs root' }, async (t) => {
+  const script = `process.setuid(54321); process.argv = ['node', 'swarmctl', '-H', 'unix:///missing.sock', 'node', 'ls']`
+  const argv = [productNode, '--input-type=module']
+  const input = `${script}\n${readFileSync(swarmctlProgram, 'utf8').replace(/^#!.*/, '')}`
+  t.match(await run(argv, { input, env: {} }), { code: 1, stderr: /^Cannot connect .*missing\.sock/ })
 })
 
 t.test('a cache that is damaged or not private is replaced', async (t) => {
