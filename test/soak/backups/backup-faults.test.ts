@@ -32,6 +32,8 @@ const STEPS = {
   prune: '^restic forget',
   check: '^restic check',
 }
+/** A run skips these steps if an earlier one has done them. */
+const OCCASIONAL_STEPS = ['image', 'prune', 'check']
 const DAY_MS = 86_400_000
 
 const hosts = await ownLab(t)
@@ -79,7 +81,7 @@ async function restartStore(): Promise<void> {
 const isPaused = async (): Promise<boolean> => (await n2.docker(['ps', '-q', '--filter=status=paused'])).stdout !== ''
 const inVolume = (script: string): Promise<string> => shell(n2, `cd ${volumeDirectory(n2, 'rows')}; ${script}`)
 
-/** Returns the host whose program is held. A run that has failed before that step is followed by another. */
+/** Returns the host whose program is held. A run that has failed before that step, or passed it before it was held, is followed by another. */
 function reached(step: string, pattern: string): Promise<LabHost> {
   return lab.until(`a run reaches the step ${step}`, async () => {
     // A program that has read the previous gate may report itself after the gate has changed.
@@ -87,7 +89,9 @@ function reached(step: string, pattern: string): Promise<LabHost> {
     const name = lines.find((line) => line.endsWith(` ${pattern}`))?.split(' ')[0]
     if (name) return lab.host(name)
     const { Run, RequestedID } = await cluster.api<RunsJson>(n1, 'GET', '/swarmd/backups/runs')
-    if (!RequestedID && Run?.EndedAt !== '') await lab.swarmctl('backup run --detach')
+    if (RequestedID || Run?.EndedAt === '') return false
+    if (OCCASIONAL_STEPS.includes(step)) await forgetResults()
+    await lab.swarmctl('backup run --detach')
     return false
   })
 }
@@ -100,6 +104,12 @@ async function plantOld(number: number, ageDays: number): Promise<void> {
   const time = new Date(Date.now() - ageDays * DAY_MS).toISOString().slice(0, 19).replace('T', ' ')
   const { code, stderr } = await store.restic('backup', `--time=${time}`, ...tags, at('bin'))
   if (code !== 0) throw new Error(stderr)
+}
+
+/** The next run then stores the image, prunes and checks the repository again. */
+async function forgetResults(): Promise<void> {
+  await lab.swarmctl('backup off')
+  await Promise.all([lab.swarmctl('backup init', ...store.args), plantOld(1, 10)])
 }
 
 const mount = 'src=rows,dst=/data,volume-label=io.swarmctl.copy-max-pause=1h'
@@ -131,9 +141,7 @@ const someOf = sampler(t)
 for (const victim of someOf(['node', 'leader', 'store'] as const)) {
   t.test(`the ${victim} is killed at each step: nothing stays paused, and the next run succeeds`, async (t) => {
     t.setTimeout(1_200_000)
-    // The cluster forgets its results, so that it stores the image and checks the repository again.
-    await lab.swarmctl('backup off')
-    await Promise.all([lab.swarmctl('backup init', ...store.args), plantOld(1, 10)])
+    await forgetResults()
     const checksum = await inVolume('head -c 400K /dev/urandom >fresh; cksum <fresh')
     const steps = Object.entries(STEPS)
     holdAt(STEPS.list)
