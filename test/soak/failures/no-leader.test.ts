@@ -25,7 +25,9 @@ const create = (service: string, ...flags: readonly string[]) =>
     ...['service', 'create', '-d', '--no-resolve-image', '--label', 'io.swarmctl.pull-policy=never', '--name', service],
     ...['--constraint', 'node.hostname==n2', ...flags, 'hello:1'],
   )
-const containerOf = async (service: string) => (await n2.docker(['ps', '-q', '-f', `name=${service}`])).stdout.trim()
+// A filter by name would also match the letters of another task's random id.
+const containerOf = async (service: string) =>
+  (await n2.docker(['ps', '-q', '-f', `label=com.docker.swarm.service.name=${service}`])).stdout.trim()
 const serving = async (service: string) =>
   wantedTasks(await tasksOf(cluster, n1, service)).find(({ Status }) => Status.State === 'running')?.ID
 
