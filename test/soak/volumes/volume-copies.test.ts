@@ -20,6 +20,9 @@ const mount = (maxPause: string): string => `src=busy,dst=/data,volume-label=io.
 
 t.test('a pause ends at its limit and after a crash of swarmd, and the last whole copy stays', async (t) => {
   t.setTimeout(1_200_000)
+  // A requested copy fails once its node counts as down, and the new swarmd may start slowly.
+  await lab.swarmctl('swarm update --dispatcher-heartbeat 2m')
+  t.teardown(() => lab.swarmctl('swarm update --dispatcher-heartbeat 5s'))
   const flags = `--name busy --no-resolve-image -l io.swarmctl.pull-policy=never --init --constraint node.hostname==n2 --health-cmd true --health-interval 5s --mount ${mount('5m')}`
   await lab.swarmctl(
     `service create --quiet ${flags} busybox sh -c`,
