@@ -39,7 +39,8 @@ cluster.test('a task gets no more processes than its limit', async (t) => {
 
 cluster.test('a task that is killed at its memory limit is reported so', async (t) => {
   await cluster.create('greedy', `-d ${THERE} --limit-memory 32m --restart-condition none`, 'exec tail /dev/zero')
-  await until('it has failed', () => cluster.swarmctl('service ps greedy --format {{.Error}}'))
+  const state = (): Promise<string> => cluster.swarmctl('service ps greedy --format {{.CurrentState}}')
+  await until('it has failed', async () => (await state()).startsWith('Failed'))
   t.match(await cluster.swarmctl('service ps greedy'), 'out of memory (limit 32MiB); task: non-zero exit (137)')
   await cluster.swarmctl('service rm greedy')
 })
