@@ -42,21 +42,16 @@ export class VolumeLab {
     return stderr
   }
 
-  until<T>(description: string, fact: () => Promise<T | undefined | false>, waitMs = WAIT_MS): Promise<T> {
-    return this.#cluster.waitFor(description, fact, waitMs, this.manager)
+  until<T>(description: string, fact: () => Promise<T | undefined | false>): Promise<T> {
+    return this.#cluster.waitFor(description, fact, WAIT_MS, this.manager)
   }
 
   /** Waits for a volume whose name matches and that passes the test. */
-  volume(
-    name: string | RegExp,
-    passes: (volume: VolumeJson) => unknown = () => true,
-    waitMs = WAIT_MS,
-  ): Promise<VolumeJson> {
-    const find = async (): Promise<VolumeJson | undefined> => {
+  volume(name: string | RegExp, passes: (volume: VolumeJson) => unknown = () => true): Promise<VolumeJson> {
+    return this.until(`volume ${name}: ${passes}`, async () => {
       const all = await this.#cluster.api<VolumeJson[]>(this.manager, 'GET', '/swarmd/volumes')
       return all.find((one) => (typeof name === 'string' ? one.Name === name : name.test(one.Name)) && passes(one))
-    }
-    return this.until(`volume ${name}: ${passes}`, find, waitMs)
+    })
   }
 
   /** Waits for a task of the service that should run and passes the test. */

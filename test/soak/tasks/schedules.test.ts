@@ -5,7 +5,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import type { JobJson } from '../../../src/api/cron/json.ts'
-import { PROCESS_GONE } from '../../../src/worker/tasks/without-engine.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 import { ownCluster } from '../support/own-lab.ts'
 
@@ -35,12 +34,6 @@ const idle = (name: string): Promise<JobJson> =>
     },
     WAIT_MS,
   )
-
-/** An engine may take seconds to report an exit, and `job run` then says so. */
-async function runJob(host: LabHost, name: string): Promise<{ code: number | null; stdout: string; stderr: string }> {
-  const { code, stdout, stderr } = await host.swarmctl(['job', 'run', name], { timeoutMs: WAIT_MS })
-  return { code, stdout, stderr: stderr.replace(new RegExp(`^run \\d+ waits: ${PROCESS_GONE}\n`, 'm'), '') }
-}
 
 async function replaceLeader(leader: LabHost): Promise<void> {
   await leader.killSwarmd()
@@ -93,14 +86,13 @@ t.test('job run prints each line once through an election, and has the exit code
     script,
   )
   const leader = await cluster.leader()
-  const follower = hosts.find((host) => host !== leader)!
-  const ran = runJob(follower, 'report')
+  const ran = hosts.find((host) => host !== leader)!.swarmctl(['job', 'run', 'report'], { timeoutMs: WAIT_MS })
   await waitFor('it prints', async () => /line 2/.test((await n1.swarmctl(['job', 'logs', 'report'])).stdout), WAIT_MS)
   await replaceLeader(leader)
   const stdout = Array.from({ length: 12 }, (_, at) => `line ${at + 1}\n`).join('')
   t.has(await ran, { code: 7, stdout, stderr: 'broken\nrun 1 of report failed: task: non-zero exit (7)\n' })
   await cluster.swarmctl(n1, 'service', 'update', '--no-resolve-image', '--args', 'echo mended', 'report')
-  t.has(await runJob(n1, 'report'), { code: 0, stdout: 'mended\n', stderr: '' })
+  t.has(await n1.swarmctl(['job', 'run', 'report']), { code: 0, stdout: 'mended\n', stderr: '' })
   t.equal(await cluster.swarmctl(n1, 'job', 'logs', 'report', '1'), stdout, 'the earlier run keeps its log')
   await cluster.reset('report')
 })

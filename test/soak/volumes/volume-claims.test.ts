@@ -171,7 +171,7 @@ t.test('a fenced holder that is cut off has stopped when its copy runs', async (
 t.test(
   'a file that outgrows the pause is predicted and raises an alarm, and its old copy does not take over',
   async (t) => {
-    t.setTimeout(1_800_000)
+    t.setTimeout(900_000)
     const labels = ['copies=1', 'copy-every=1s', 'copy-max-pause=1s', 'copy-max-age=10s', 'volumes.wait=1s']
     const db = await new RowsService(lab, 'grown').create(n2, ...labels)
     await lab.volume('grown', ({ Copies }) => Copies.length > 0)
@@ -183,12 +183,7 @@ t.test(
       'the file grows',
       async () => (await n1.swarmctl(['exec', '-d', 'grown.1', '--', 'sh', '-c', grow])).code === 0,
     )
-    // Up to three passes read the whole file before the pause begins.
-    const failed = await lab.volume(
-      'grown',
-      ({ Problem }) => Problem?.Message.includes('pause of more than 1s'),
-      900_000,
-    )
+    const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 1s'))
     const check = await lab.until('the copy is outdated', async () => {
       const result = await n1.swarmctl(['volume', 'check'])
       return result.stderr.includes('would not take over by itself') && result
