@@ -39,7 +39,7 @@ t.test('a name that two projects have is refused, but a restricted caller learns
   t.strictSame([projectReference(view, 'shop-db'), projectReference(view, 'myshop-web-1')], ['other_db', undefined])
 })
 
-t.test('without labels, the aliases or Compose’s container tell the name, and up labels only the rest', async (t) => {
+t.test('without labels, the aliases or Compose’s container tell the name, and only a change labels', async (t) => {
   // The first release never ends here, and an `up` with its specs would only join it.
   const first = FILE.replace('replicas: 2', 'replicas: 2, labels: [first]')
   const { up, run, write, store, spec, names } = await project(t, { 'compose.yaml': first })
@@ -53,15 +53,19 @@ t.test('without labels, the aliases or Compose’s container tell the name, and 
     ['myshop_db', 'myshop_redis', undefined, undefined, undefined],
   )
   t.equal(projectReference(store, 'tunnel', stopped), 'myshop_vpn')
-  const templates = () => names().map((name) => spec(name).TaskTemplate)
-  const before = templates()
+  const labels = () => names().flatMap((name) => spec(name).Labels?.[LABEL] ?? [])
   await up()
-  t.strictSame(templates(), before)
-  t.strictSame(
-    names().flatMap((name) => spec(name).Labels?.[LABEL] ?? []),
-    ['post', 'tunnel'],
-  )
-  t.match((await up()).stdout, 'is unchanged')
+  t.strictSame(labels(), [])
+  const changed = FILE.replace('mail: {image: a', 'mail: {image: b')
+  write({ 'compose.yaml': changed })
+  await up()
+  t.strictSame(labels(), ['post'])
+  await run('service', 'update', '-d', '--no-resolve-image', '--label-add', `${LABEL}=tunnel`, 'myshop_vpn')
+  await up()
+  t.strictSame(labels(), ['post', 'tunnel'], 'up keeps a label that was set by hand')
+  write({ 'compose.yaml': changed.replace('tunnel', 'pipe') })
+  await up()
+  t.strictSame(labels(), ['post', 'pipe'], 'a label follows the file')
 })
 
 t.test('up writes no label where the aliases tell the name, since the up of 0.8.0 would remove it', async (t) => {

@@ -53,8 +53,9 @@ export function withContainerNames(desired: DesiredStack, plan: StackPlan, names
     // The `up` of 0.8.0 would make a release to remove a label, so none is written without need.
     if (name === undefined || name === containerNameOf(spec, isOwn)) return spec
     const action = plan.Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)?.Action
-    // A new spec would run a job or a migration again.
-    const isSpared = hasJobMode(spec) || releaseSteps(spec.Labels).length > 0
+    // A first label is not worth a release, which changes what a rollback returns to. A new spec would also run a job or a migration again.
+    const isSpared =
+      spec.Labels?.[CONTAINER_NAME_LABEL] === undefined || hasJobMode(spec) || releaseSteps(spec.Labels).length > 0
     return action === 'none' && isSpared ? spec : named(spec, name)
   })
   if (next.services.every(({ Spec }, at) => Spec === desired.services[at]?.Spec)) return desired
