@@ -126,7 +126,9 @@ t.test('the example stack keeps a copy, and stack rm --volumes removes the copy 
   t.setTimeout(1_200_000)
   await cluster.lab.loadImages('voting-app')
   for (const host of cluster.lab.hosts) await host.docker(['tag', 'postgres:15-alpine', 'postgres:17'])
-  await lab.swarmctl(`stack deploy --resolve-image never -c ${join(projectRoot, 'compose-examples/database.yml')} shop`)
+  const noPull = 'services: {db: {deploy: {labels: {io.swarmctl.pull-policy: never}}}}'
+  const files = [join(projectRoot, 'compose-examples/database.yml'), join(t.testdir({ 'lab.yml': noPull }), 'lab.yml')]
+  await lab.swarmctl(`stack deploy --resolve-image never -c ${files.join(' -c ')} shop`)
   const { ID, Copies } = await lab.volume('shop_data', (volume) => volume.Copies.length === 1)
   t.comment(await lab.swarmctl('volume ls'))
   t.comment(await lab.swarmctl('why shop_db'))
