@@ -155,11 +155,9 @@ t.test('the saved state', async (t) => {
     t.teardown(() => process.off('SIGXFSZ', ignore))
     const limit = (bytes: string) => execFileSync('prlimit', [`--pid=${process.pid}`, `--fsize=${bytes}:`])
     limit(String(statSync(path).size + 20))
-    try {
-      await t.rejects(change(set(2, endpoint('t2', '10.0.0.2'))), { code: 'EFBIG' })
-    } finally {
-      limit('unlimited')
-    }
+    // The limit also holds for this test's own output if that is a file, so the assertion comes after it.
+    const cut = change(set(2, endpoint('t2', '10.0.0.2'))).finally(() => limit('unlimited'))
+    await t.rejects(cut, { code: 'EFBIG' })
     await change(set(3, endpoint('t3', '10.0.0.3')))
     t.same(addressesOf((await open(path)).store), ['10.0.0.1', '10.0.0.2', '10.0.0.3'])
   })
