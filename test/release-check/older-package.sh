@@ -16,5 +16,8 @@ for program in swarmctl swarmd swarmd-net; do
   cat "$work/program" >"$lib/$program.mjs"
 done
 cp "$work"/dist/*.node "$lib"
+# The launcher can only run a program of its own build.
+rm "$lib/swarmctl-launcher.cjs"
+ln -sf ../libexec/swarmctl/swarmctl.mjs "$work/tree/usr/bin/swarmctl"
 sed -i 's/^Version: .*/&~older/' "$work/tree/DEBIAN/control"
 dpkg-deb --root-owner-group -Zgzip -z1 --build "$work/tree" "$2" >/dev/null
