@@ -87,7 +87,7 @@ bench: deps-bench build ## measure, beside the engine's own Swarm mode
 package: deps-package build ## .deb, .rpm and .tar.gz in dist/packages, for machines without Node.js; ARGS=amd64 for one architecture
 	@scripts/package.sh $(ARGS)
 
-gate: deps-release build ## what a release must pass: a part of the next two, in about an hour
+gate: deps-release build ## what a release must pass: a part of the next two, in about 40 minutes
 	@node build/test/runner/main.js --check # refuses a wrong JOBS or PART before the packages are built
 	@scripts/package.sh $$(dpkg --print-architecture)
 	@node scripts/test.mjs gate -- $(FILE)

@@ -9,7 +9,7 @@
  *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups, silence (dead: only its last row)
  *                 and systemd (boot with the package) run only if they are named
  *   --runs N      number of runs of each measure (default 5)
- *   --quick       a first impression in about five minutes
+ *   --quick       a first impression in about seven minutes
  *   --no-docker   without the comparison
  *   --save        also keeps the results of a run that is quick, partial or without the comparison
  *   --swarmd FILE another build of swarmd
