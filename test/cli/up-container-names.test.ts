@@ -39,7 +39,7 @@ t.test('a name that two projects have is refused, but a restricted caller learns
   t.strictSame([projectReference(view, 'shop-db'), projectReference(view, 'myshop-web-1')], ['other_db', undefined])
 })
 
-t.test('without labels, the aliases or Compose’s container tell the name, and only a change labels', async (t) => {
+t.test('aliases or Compose’s container tell the name, and up labels only a service that changes', async (t) => {
   // The first release never ends here, and an `up` with its specs would only join it.
   const first = FILE.replace('replicas: 2', 'replicas: 2, labels: [first]')
   const { up, run, write, store, spec, names } = await project(t, { 'compose.yaml': first })
@@ -54,18 +54,24 @@ t.test('without labels, the aliases or Compose’s container tell the name, and 
   )
   t.equal(projectReference(store, 'tunnel', stopped), 'myshop_vpn')
   const labels = () => names().flatMap((name) => spec(name).Labels?.[LABEL] ?? [])
+  const templates = () => names().map((name) => spec(name).TaskTemplate)
+  const before = templates()
   await up()
+  t.strictSame(templates(), before)
   t.strictSame(labels(), [])
+  t.match((await up()).stdout, 'is unchanged')
   const changed = FILE.replace('mail: {image: a', 'mail: {image: b')
   write({ 'compose.yaml': changed })
   await up()
   t.strictSame(labels(), ['post'])
+  const running = templates()
   await run('service', 'update', '-d', '--no-resolve-image', '--label-add', `${LABEL}=tunnel`, 'myshop_vpn')
   await up()
   t.strictSame(labels(), ['post', 'tunnel'], 'up keeps a label that was set by hand')
   write({ 'compose.yaml': changed.replace('tunnel', 'pipe') })
   await up()
   t.strictSame(labels(), ['post', 'pipe'], 'a label follows the file')
+  t.strictSame(templates(), running, 'a label replaces no task')
 })
 
 t.test('up writes no label where the aliases tell the name, since the up of 0.8.0 would remove it', async (t) => {
