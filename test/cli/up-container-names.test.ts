@@ -1,8 +1,10 @@
 // Which service a name of Compose's containers means after `up`, also after that of 0.8.0, which wrote no label.
 
 import t from 'tap'
+import { withNameLabel } from '../../src/api/projects/container-names.ts'
 import { projectReference } from '../../src/daemon/api/view/project-names.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { project } from './up-project.ts'
 
 const LABEL = 'io.swarmctl.container-name'
@@ -39,14 +41,12 @@ t.test('a name that two projects have is refused, but a restricted caller learns
   t.strictSame([projectReference(view, 'shop-db'), projectReference(view, 'myshop-web-1')], ['other_db', undefined])
 })
 
-t.test('aliases or Compose’s container tell the name, and up labels only a service that changes', async (t) => {
-  // The first release never ends here, and an `up` with its specs would only join it.
-  const first = FILE.replace('replicas: 2', 'replicas: 2, labels: [first]')
-  const { up, run, write, store, spec, names } = await project(t, { 'compose.yaml': first })
+t.test('aliases or Compose’s container tell the name, and up stores the others without a release', async (t) => {
+  const file = `${FILE}  seed: {image: a, container_name: once, network_mode: host, deploy: {mode: replicated-job}}\n`
+  const { up, write, store, spec, names, cluster } = await project(t, { 'compose.yaml': file })
   await up()
-  write({ 'compose.yaml': FILE })
-  for (const name of names())
-    await run('service', 'update', '-d', '--no-resolve-image', '--label-rm', LABEL, '--label-rm', 'first', name)
+  for (const service of store.list('service'))
+    cluster.apply([updateTo({ ...service, spec: withNameLabel(service.spec, undefined) })])
   const stopped = [{ 'com.docker.compose.project': 'myshop', 'com.docker.compose.service': 'vpn' }]
   t.strictSame(
     ['shop-db', 'redis', 'post', 'smtp', 'tunnel'].map((name) => projectReference(store, name)),
@@ -54,24 +54,24 @@ t.test('aliases or Compose’s container tell the name, and up labels only a ser
   )
   t.equal(projectReference(store, 'tunnel', stopped), 'myshop_vpn')
   const labels = () => names().flatMap((name) => spec(name).Labels?.[LABEL] ?? [])
-  const templates = () => names().map((name) => spec(name).TaskTemplate)
-  const before = templates()
+  const versions = () => ({
+    releases: store.releasesOf('myshop').map(({ id }) => id),
+    services: store
+      .list('service')
+      .map((one) => [one.specVersion, one.spec.TaskTemplate, one.previousSpec, one.jobStatus]),
+  })
+  const before = versions()
+  await up('--dry-run')
+  t.strictSame(labels(), [], 'a dry run stores nothing')
   await up()
-  t.strictSame(templates(), before)
-  t.strictSame(labels(), [])
-  t.match((await up()).stdout, 'is unchanged')
-  const changed = FILE.replace('mail: {image: a', 'mail: {image: b')
-  write({ 'compose.yaml': changed })
+  t.strictSame(labels(), ['post', 'once', 'tunnel'])
+  write({ 'compose.yaml': file.replace('tunnel', 'pipe').replace('once', 'tunnel') })
   await up()
-  t.strictSame(labels(), ['post'])
-  const running = templates()
-  await run('service', 'update', '-d', '--no-resolve-image', '--label-add', `${LABEL}=tunnel`, 'myshop_vpn')
+  t.strictSame(labels(), ['post', 'tunnel', 'pipe'], 'a label follows the file')
+  write({ 'compose.yaml': file.replace('container_name: tunnel,', '') })
   await up()
-  t.strictSame(labels(), ['post', 'tunnel'], 'up keeps a label that was set by hand')
-  write({ 'compose.yaml': changed.replace('tunnel', 'pipe') })
-  await up()
-  t.strictSame(labels(), ['post', 'pipe'], 'a label follows the file')
-  t.strictSame(templates(), running, 'a label replaces no task')
+  t.strictSame(labels(), ['post', 'once'])
+  t.strictSame(versions(), before, 'a label makes no release, replaces no task and runs no job')
 })
 
 t.test('up writes no label where the aliases tell the name, since the up of 0.8.0 would remove it', async (t) => {

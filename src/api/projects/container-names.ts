@@ -3,6 +3,7 @@
 import { SERVICE } from '../settings/services.ts'
 import { CONTAINER_NAME_LABEL } from '../settings/written.ts'
 import type { ServiceSpec } from '../spec.ts'
+import { isSameSpec } from '../specs/spec-equality.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
 
 /** Whether a network, given as the spec names it, belongs to the service's own stack. */
@@ -13,12 +14,32 @@ export function stackAndKey({ Name = '', Labels }: ServiceSpec): { readonly stac
   return { stack, key: Name.slice(stack.length + 1) }
 }
 
+export function labelledName({ Labels }: ServiceSpec): string | undefined {
+  return Labels?.[CONTAINER_NAME_LABEL] || undefined
+}
+
+/** @param name undefined removes the label */
+export function withNameLabel(spec: ServiceSpec, name: string | undefined): ServiceSpec {
+  const { [CONTAINER_NAME_LABEL]: before, ...others } = spec.Labels ?? {}
+  if (before === name) return spec
+  return { ...spec, Labels: name === undefined ? others : { ...others, [CONTAINER_NAME_LABEL]: name } }
+}
+
+/** `spec` with the label that `other` has or lacks. The label is no part of a service's version, so comparisons leave it out. */
+export function withNameOf(spec: ServiceSpec, other: ServiceSpec): ServiceSpec {
+  return withNameLabel(spec, other.Labels?.[CONTAINER_NAME_LABEL])
+}
+
+export function isSameButName(a: ServiceSpec, b: ServiceSpec): boolean {
+  return isSameSpec(withNameOf(a, b), b)
+}
+
 /** Whether `up` has deployed the service: `stack deploy` writes none of these. */
 export function isOfProject(spec: ServiceSpec): boolean {
   const { Labels = {} } = spec
   return (
     STACK_LABEL in Labels &&
-    (CONTAINER_NAME_LABEL in Labels || SERVICE.firstStart.label in Labels || hasDefaultName(spec))
+    (labelledName(spec) !== undefined || SERVICE.firstStart.label in Labels || hasDefaultName(spec))
   )
 }
 
@@ -33,7 +54,7 @@ export function hasDefaultName(spec: ServiceSpec): boolean {
  * without the label, it is known only if the networks share no more than one alias beside the service's key.
  */
 export function containerNameOf(spec: ServiceSpec, isOwn: IsOwnNetwork): string | undefined {
-  const label = spec.Labels?.[CONTAINER_NAME_LABEL]
+  const label = labelledName(spec)
   if (label !== undefined) return label
   if (!isOfProject(spec) || hasDefaultName(spec)) return undefined
   const { key } = stackAndKey(spec)

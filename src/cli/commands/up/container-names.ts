@@ -2,10 +2,8 @@
 // names work now. Pure.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
-import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
-import { containerNameOf } from '../../../api/projects/container-names.ts'
-import { CONTAINER_NAME_LABEL } from '../../../api/settings/written.ts'
+import { containerNameOf, labelledName, withNameLabel } from '../../../api/projects/container-names.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -13,7 +11,6 @@ import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CLUSTER_SOCKET } from '../../docker/address.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
-import { hasChanges } from '../stack/plan-text.ts'
 import type { ComposeContainer } from './installation.ts'
 
 /** Each `container_name` of a project, by the name of its service in the cluster. */
@@ -32,36 +29,25 @@ export function containerNamesIn(stack: string, { services }: ComposeModel): Con
   )
 }
 
-/** Only a plan shows whether the cluster supports the label, so the first plan uses the deployed values. */
-export function withDeployedNames(
+/** @returns `desired` itself if no service needs the label */
+export function withContainerNames(
   desired: DesiredStack,
-  current: readonly ServiceSpec[],
-  names: ContainerNames,
+  plan: StackPlan,
+  { containerNames, current }: Pick<NamedMove, 'containerNames' | 'current'>,
 ): DesiredStack {
-  return withSpecs(desired, (spec) => {
-    const deployed = current.find(({ Name }) => Name === spec.Name)?.Labels?.[CONTAINER_NAME_LABEL]
-    return deployed !== undefined && names.has(spec.Name ?? '') ? named(spec, deployed) : spec
-  })
-}
-
-/** @param plan of the services with their deployed labels; the result is `desired` itself if no service gets a new name */
-export function withContainerNames(desired: DesiredStack, plan: StackPlan, names: ContainerNames): DesiredStack {
   if ((plan.FeatureLevel ?? 0) < LEVELS.containerNames) return desired
   const isOwn = (network: string): boolean => desired.networks.own.some(({ Name }) => Name === network)
   const next = withSpecs(desired, (spec) => {
-    const name = names.get(spec.Name ?? '')
-    // The `up` of 0.8.0 would make a release to remove a label, so none is written without need.
-    if (name === undefined || name === containerNameOf(spec, isOwn)) return spec
-    const action = plan.Actions.find(({ Kind, Name }) => Kind === 'service' && Name === spec.Name)?.Action
-    // A first label is not worth a release, which changes what a rollback returns to. A new spec would also run a job or a migration again.
-    const isSpared =
-      spec.Labels?.[CONTAINER_NAME_LABEL] === undefined || hasJobMode(spec) || releaseSteps(spec.Labels).length > 0
-    return action === 'none' && isSpared ? spec : named(spec, name)
+    const name = containerNames.get(spec.Name ?? '')
+    if (name !== undefined && name !== containerNameOf(spec, isOwn)) return withNameLabel(spec, name)
+    // An unchanged service keeps its stored label, unless the deployment has an empty one.
+    const isUnchanged = plan.Actions.some(
+      ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action === 'none',
+    )
+    const hasOldName = current.some((one) => one.Name === spec.Name && labelledName(one) !== undefined)
+    return isUnchanged && hasOldName && labelledName(spec) === undefined ? withNameLabel(spec, '') : spec
   })
-  if (next.services.every(({ Spec }, at) => Spec === desired.services[at]?.Spec)) return desired
-  return hasChanges(plan)
-    ? next
-    : { ...next, services: next.services.filter(({ Spec }) => !hasJobMode(Spec)), prune: false }
+  return next.services.every(({ Spec }, at) => Spec === desired.services[at]?.Spec) ? desired : next
 }
 
 /** A cron job's `docker exec NAME dump | gzip` would go on with exit code 0 and an empty dump. Empty if no service has moved. */
@@ -82,8 +68,4 @@ export function goneNamesText({ services }: DesiredStack, plan: StackPlan, move:
     `  docker -H unix://${CLUSTER_SOCKET} exec ${printable(target)} COMMAND`,
     '',
   ].join('\n')
-}
-
-function named(spec: ServiceSpec, name: string): ServiceSpec {
-  return { ...spec, Labels: { ...spec.Labels, [CONTAINER_NAME_LABEL]: name } }
 }

@@ -109,7 +109,7 @@ async function deploy(
   const { flags, current, nodes, installation, prepared: first } = planned
   const client = await context.client()
   const moved = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
-  const complete = withContainerNames(moved, first.plan, planned.containerNames)
+  const complete = withContainerNames(moved, first.plan, planned)
   const wanted = complete.services.map(({ Spec }) => Spec)
   const site = dataSite(context, planned, wanted)
   const { change } = site

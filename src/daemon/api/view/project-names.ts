@@ -3,9 +3,14 @@
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
-import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/projects/container-names.ts'
+import {
+  containerNameOf,
+  hasDefaultName,
+  isOfProject,
+  labelledName,
+  stackAndKey,
+} from '../../../api/projects/container-names.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
-import { CONTAINER_NAME_LABEL } from '../../../api/settings/written.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
@@ -31,7 +36,7 @@ export function projectReference(view: StoreView, name: string, stopped: readonl
 }
 
 function referenceIn(view: StoreView, { spec }: Service, name: string, stopped: readonly Labels[]): string | undefined {
-  const { Name = '', Labels = {}, Mode } = spec
+  const { Name = '', Mode } = spec
   const { stack, key } = stackAndKey(spec)
   const isKey = (text: string | undefined): boolean => text !== undefined && validKey(stack, text) === key
   const isOwn = (id: string): boolean => view.get('network', id)?.spec.Labels?.[STACK_LABEL] === stack
@@ -40,7 +45,7 @@ function referenceIn(view: StoreView, { spec }: Service, name: string, stopped: 
     (name.startsWith(`${stack}-`) && /^(.+)-([1-9]\d*)$/.exec(name.slice(stack.length + 1))) || []
   // The only replica need not be in slot 1, and a global service has no slots.
   if (isKey(given)) return number === '1' && (Mode?.Replicated?.Replicas ?? 1) <= 1 ? Name : `${Name}.${number}`
-  if (CONTAINER_NAME_LABEL in Labels || hasDefaultName(spec)) return undefined
+  if (labelledName(spec) !== undefined || hasDefaultName(spec)) return undefined
   const isComposes = (labels: Labels): boolean =>
     labels['com.docker.compose.project'] === stack &&
     labels['com.docker.compose.oneoff'] !== 'True' &&

@@ -25,6 +25,7 @@ import { hasZeroReplicas, isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, newest as newestTask } from '../../tasks/slots.ts'
 import { outdatedWith, tasksReplaced } from '../services/tasks-replaced.ts'
 import { isRelease } from './claim-checks.ts'
+import { withStoredName } from './container-names.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 
 /**
@@ -40,7 +41,9 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
 
   const objectOf = wantedObjects(view, rights, wanted, Actions)
   const named = Actions.filter(({ Kind, Action }) => Kind === 'service' && Action !== 'remove')
-  const specs = new Map(named.map((action): [string, ServiceSpec] => [action.Name, objectOf(action).spec]))
+  const specs = new Map(
+    named.map((action): [string, ServiceSpec] => [action.Name, withStoredName(view, objectOf(action).spec)]),
+  )
   const { outcome, steps } = deployOutcome(view, stack, [...specs.values()], wanted)
   const changing = new Map(steps.filter(({ action }) => action !== 'keep').map((step) => [step.service, step]))
   const handOver = new HandOver(

@@ -31,6 +31,7 @@ import type { ControlContext } from '../context.ts'
 import { externalMoveWarnings } from '../services/external-move-warnings.ts'
 import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
+import { storeContainerNames, withStoredName } from './container-names.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { checkDeployment, checkRouteContents, checkSteps, requireRestorable } from './release-checks.ts'
 import { rollbackTarget } from './rollback-target.ts'
@@ -59,8 +60,10 @@ export async function deployRelease(
   const repeated = view.get('release', context.objectId)
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const asker = { caller, rights }
-  const specs = checkDeployment(view, asker, stack, request)
-  checkRouteContents({ before: view, after: wholeView(view) }, stack, specs, request)
+  const accepted = checkDeployment(view, asker, stack, request)
+  checkRouteContents({ before: view, after: wholeView(view) }, stack, accepted, request)
+  await storeContainerNames(context, accepted)
+  const specs = accepted.map((spec) => withStoredName(context.view, spec))
 
   const services = releasedServices(view, stack)
   const warnings = new Map<string, readonly string[]>()
