@@ -137,7 +137,7 @@ export const LEVELS = {
   serverSteps: 17,
   /** An older leader would run a one-off command without its added mounts, and give its host name a DNS record. */
   runMounts: 17,
-  /** An older manager would refuse a deployer's label with the `container_name`, and would not find a task by that name. */
+  /** An older leader would drop the `container_name`s from the next release, and would not find a task by such a name. */
   containerNames: 17,
   /** An older leader would give a replica's next task another host name, and drop the name from its claims. */
   keptHostNames: 17,

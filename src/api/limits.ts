@@ -115,6 +115,7 @@ export const LIMITS = {
   /** Stacks that can be granted to one user, or to one service with a role. */
   grantedStacks: 200,
   stackNameCharacters: 255,
+  containerNameCharacters: 255,
   contextAddresses: 16,
   /** Distinct hosts in the addresses of all contexts. The managers' certificates list each host. */
   contextHosts: 100,

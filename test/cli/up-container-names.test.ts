@@ -1,13 +1,11 @@
-// Which service a name of Compose's containers means after `up`, also after that of 0.8.0, which wrote no label.
+// Which service a name of Compose's containers means after `up`, also after that of 0.8.0, which told the cluster no names.
 
 import t from 'tap'
-import { withNameLabel } from '../../src/api/projects/container-names.ts'
 import { projectReference } from '../../src/daemon/api/view/project-names.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { project } from './up-project.ts'
 
-const LABEL = 'io.swarmctl.container-name'
 const FILE = `services:
   db: {image: a, container_name: shop-db}
   redis: {image: a, container_name: redis}
@@ -43,42 +41,46 @@ t.test('a name that two projects have is refused, but a restricted caller learns
 
 t.test('aliases or Compose’s container tell the name, and up stores the others without a release', async (t) => {
   const file = `${FILE}  seed: {image: a, container_name: once, network_mode: host, deploy: {mode: replicated-job}}\n`
-  const { up, write, store, spec, names, cluster } = await project(t, { 'compose.yaml': file })
+  const { up, write, store, cluster } = await project(t, { 'compose.yaml': file })
   await up()
-  for (const service of store.list('service'))
-    cluster.apply([updateTo({ ...service, spec: withNameLabel(service.spec, undefined) })])
+  for (const { containerNames: _unknown, ...release } of store.releasesOf('myshop')) cluster.apply([updateTo(release)])
   const stopped = [{ 'com.docker.compose.project': 'myshop', 'com.docker.compose.service': 'vpn' }]
   t.strictSame(
     ['shop-db', 'redis', 'post', 'smtp', 'tunnel'].map((name) => projectReference(store, name)),
     ['myshop_db', 'myshop_redis', undefined, undefined, undefined],
   )
   t.equal(projectReference(store, 'tunnel', stopped), 'myshop_vpn')
-  const labels = () => names().flatMap((name) => spec(name).Labels?.[LABEL] ?? [])
+  const meant = (names: string) =>
+    names.split(' ').map((name) => projectReference(store, name)?.slice('myshop_'.length))
   const versions = () => ({
     releases: store.releasesOf('myshop').map(({ id }) => id),
-    services: store
-      .list('service')
-      .map((one) => [one.specVersion, one.spec.TaskTemplate, one.previousSpec, one.jobStatus]),
+    services: store.list('service').map((one) => [one.specVersion, one.spec, one.previousSpec, one.jobStatus]),
   })
   const before = versions()
-  await up('--dry-run')
-  t.strictSame(labels(), [], 'a dry run stores nothing')
+  t.match((await up('--dry-run')).stdout, 'nothing to do')
+  t.strictSame(meant('post'), [undefined], 'a dry run stores nothing')
   await up()
-  t.strictSame(labels(), ['post', 'once', 'tunnel'])
+  t.strictSame(meant('post smtp once tunnel'), ['mail', undefined, 'seed', 'vpn'])
   write({ 'compose.yaml': file.replace('tunnel', 'pipe').replace('once', 'tunnel') })
+  t.match(
+    (await up('--dry-run')).stdout,
+    /myshop_seed: once -> tunnel\n.*myshop_vpn: tunnel -> pipe\n.*only names of containers change/,
+  )
   await up()
-  t.strictSame(labels(), ['post', 'tunnel', 'pipe'], 'a label follows the file')
+  t.strictSame(meant('once tunnel pipe'), [undefined, 'seed', 'vpn'], 'the names follow the file')
   write({ 'compose.yaml': file.replace('container_name: tunnel,', '') })
-  await up()
-  t.strictSame(labels(), ['post', 'once'])
-  t.strictSame(versions(), before, 'a label makes no release, replaces no task and runs no job')
+  t.match((await up()).stdout, 'container_name of myshop_vpn: pipe -> (none)')
+  t.strictSame([...meant('once pipe'), projectReference(store, 'tunnel', stopped)], ['seed', undefined, undefined])
+  write({ 'compose.yaml': file.replace('once', 'tunnel') })
+  t.match((await up()).stderr, 'myshop_vpn and myshop_seed have the same container_name tunnel')
+  t.strictSame(versions(), before, 'a name makes no release, replaces no task and runs no job')
 })
 
-t.test('up writes no label where the aliases tell the name, since the up of 0.8.0 would remove it', async (t) => {
-  const { up, spec, names } = await project(t, { 'compose.yaml': FILE })
+t.test('aliases that have changed since the last up come before the stored name', async (t) => {
+  const { up, store, cluster } = await project(t, { 'compose.yaml': FILE })
   await up()
-  t.strictSame(
-    names().flatMap((name) => spec(name).Labels?.[LABEL] ?? []),
-    ['post', 'tunnel'],
-  )
+  const db = store.byName('service', 'myshop_db')!
+  const Networks = db.spec.TaskTemplate?.Networks?.map((one) => ({ ...one, Aliases: ['db', 'rows'] })) ?? []
+  cluster.apply([updateTo({ ...db, spec: { ...db.spec, TaskTemplate: { ...db.spec.TaskTemplate, Networks } } })])
+  t.strictSame([projectReference(store, 'rows'), projectReference(store, 'shop-db')], ['myshop_db', undefined])
 })

@@ -8,6 +8,8 @@ import type { Stack } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { nextTransaction } from '../../src/manager/releases/new-release.ts'
 import { type Asked, ask, open, speak } from '../support/api-client.ts'
 import { aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
 import { swarmctlAt } from '../support/rbac-api.ts'
@@ -114,10 +116,16 @@ t.test('case 7: another stack’s container is as absent as one that does not ex
 
 t.test('a container_name means the user’s own task, although another stack has it too', async (t) => {
   const { ci, leader, received } = await withUser(t)
+  const moment = { nowMs: 0, random: new SeededRandom(1) }
   const name = (service: string, text: string): void => {
+    const stack = service.slice(0, service.indexOf('_'))
+    const containerNames = [{ service, name: text }]
+    const draft = { id: `release-${stack}`, stack, cause: 'found', user: '', steps: [], state: 'live' } as const
     const stored = leader.cluster.store.byName('service', service)!
-    const spec = { ...stored.spec, Labels: { ...stored.spec.Labels, 'io.swarmctl.container-name': text } }
+    const spec = { ...stored.spec, TaskTemplate: { ...stored.spec.TaskTemplate, Networks: [] } }
+    const contents = [{ spec, registryAuth: '' }]
     leader.cluster.apply([{ kind: 'update', object: { ...stored, spec }, expectedVersion: stored.meta.version }])
+    leader.cluster.apply(nextTransaction(leader.cluster.store, { ...draft, contents, containerNames }, moment))
   }
   name('blog_web', 'site')
   t.has(await ask(ci, 'GET', '/containers/site/json'), { status: 404, message: 'No such container: site' })

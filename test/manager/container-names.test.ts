@@ -1,60 +1,79 @@
-// The label with a service's `container_name` is no part of its version: a deployment stores it without a release.
+// A project's `container_name`s are stored in its releases, and are no part of any service's spec.
 
 import t from 'tap'
-import { labelledName, withNameLabel } from '../../src/api/projects/container-names.ts'
+import type { Volume } from '../../src/api/objects.ts'
+import { currentNames } from '../../src/api/projects/stored-names.ts'
+import type { DeployRequest } from '../../src/api/releases/json.ts'
+import type { ServiceSpec } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import { migratedSince } from '../../src/manager/backups/migrated-since.ts'
 import { deployerApi, serviceOf } from '../support/deployer-api.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 
-const web = (image: string, name?: string) => [withNameLabel(shopService('web', image), name)]
+/** The services get the names in turn. */
+function named(specs: readonly ServiceSpec[], ...names: readonly string[]): Pick<DeployRequest, 'Services'> {
+  return { Services: specs.map((Spec, at) => ({ Spec, ContainerName: names[at] ?? '' })) }
+}
 
-t.test(
-  'a name makes no release, an older client leaves it, and a rollback returns to the earlier version',
-  async (t) => {
-    const shop = await ReleasedStack.start(t)
-    await shop.deploy(web('ok:v1'))
-    await shop.deploy(web('ok:v2'))
-    const tasks = shop.taskIds('web')
-    t.match(await shop.submit(web('ok:v2', 'front')), { outcome: 'unchanged' })
-    t.match(await shop.submit(web('ok:v2')), { outcome: 'unchanged' })
-    await shop.pass(10_000)
-    t.equal(labelledName(shop.service('web').spec), 'front')
-    t.same(shop.summary, ['1 deploy live', '2 deploy live'])
-    t.same(shop.taskIds('web'), tasks)
-    await shop.rollBack()
-    t.same(shop.images, { web: 'ok:v1' })
-    t.equal(labelledName(shop.service('web').spec), 'front', 'the name outlasts a rollback to a release without it')
-  },
-)
+const both = (image: string) => [shopService('a', image), shopService('b', 'ok')]
+const namesIn = ({ cluster }: ReleasedStack) => currentNames(cluster.store.releasesOf('shop'))?.map(({ name }) => name)
 
-t.test('a name that has changed with a release returns with its rollback', async (t) => {
+t.test('first names make no release, and outlast an older client, a scale and a rollback', async (t) => {
   const shop = await ReleasedStack.start(t)
-  await shop.deploy(web('ok:v1', 'first'))
-  await shop.deploy(web('ok:v2', 'second'))
+  await shop.deploy(both('ok:v1'))
+  await shop.deploy(both('ok:v2'))
+  const tasks = shop.taskIds('a')
+  t.match(await shop.submit([], named(both('ok:v2'), 'live', 'test')), { outcome: 'unchanged' })
+  t.match(await shop.submit(both('ok:v2')), { outcome: 'unchanged' })
+  t.same([shop.summary, shop.taskIds('a')], [['1 deploy live', '2 deploy live'], tasks])
+  await shop.cluster.scale(shop.service('b').id, 3)
+  await shop.untilRelease(3)
+  await shop.rollBack({ Number: 1 })
+  t.same([shop.images, namesIn(shop)], [{ a: 'ok:v1', b: 'ok' }, ['live', 'test']])
+})
+
+t.test('a rollback undoes the names of the releases that it undoes, and no others', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  await shop.deploy([], named(both('ok:v1'), 'test', 'live'))
+  await shop.submit([], named(both('ok:v1'), 'live', 'test'))
+  await shop.submit([], { ...named(both('broken'), 'test', 'live'), RollbackOnFailure: true })
+  t.same(namesIn(shop), ['test', 'live'])
+  t.match(await shop.untilRelease(3), { cause: 'take-back' })
+  t.same(namesIn(shop), ['live', 'test'])
+  await shop.deploy([], named(both('ok:v2').slice(0, 1), 'test'))
+  t.same(namesIn(shop), ['test', ''], 'a service takes the name from one that is not deployed')
   await shop.rollBack()
-  t.equal(labelledName(shop.service('web').spec), 'first')
+  t.same(namesIn(shop), ['live', 'test'])
 })
 
-t.test('a deployment that only adds a name joins the release that is under way', async (t) => {
+t.test('names join the release that is under way', async (t) => {
   const shop = await ReleasedStack.start(t)
-  const { release } = await shop.submit(web('ok:v1'))
-  await shop.cluster.until(() => shop.cluster.store.byName('service', 'web') !== undefined, 'the service')
-  t.match(await shop.submit(web('ok:v1', 'front')), { outcome: 'unchanged', release: { state: 'running' } })
-  t.equal((await shop.endOf(release)).state, 'live')
-  t.equal(labelledName(shop.service('web').spec), 'front')
+  const { release } = await shop.submit(both('ok'))
+  await shop.cluster.until(() => shop.cluster.store.count('service') === 2, 'the services')
+  t.match(await shop.submit([], named(both('ok'), 'front')), { outcome: 'unchanged', release: { state: 'running' } })
+  t.same([(await shop.endOf(release)).state, namesIn(shop)], ['live', ['front', '']])
 })
 
-t.test('a deployer names its own services, and passes over one that only an admin may change', async (t) => {
-  const { ci, admin, cluster } = await deployerApi(t)
-  const specs = [
-    serviceOf('shop', 'web'),
-    serviceOf('shop', 'vpn', { container: { CapabilityAdd: ['CAP_SYS_ADMIN'] } }),
-  ]
-  for (const body of specs) await admin.ask('POST', '/services/create', { body })
-  const Services = specs.map((spec) => ({ Spec: withNameLabel(spec, 'named') }))
-  const { json } = await ci.ask('POST', '/swarmd/stacks/shop/releases', { body: { Services } })
-  t.match(json, { Outcome: 'unchanged' })
-  t.strictSame(
-    ['shop_web', 'shop_vpn'].map((name) => labelledName(cluster.store.byName('service', name)!.spec)),
-    ['named', undefined],
+t.test('a backup does not take a new name for a migration', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const specs = [shopService('a', 'ok', { Labels: { 'io.swarmctl.pre-start': '[{"image":"exit-500"}]' } })]
+  await shop.deploy(specs)
+  await shop.pass(60_000)
+  const { store } = shop.cluster
+  const [volume, { index }] = [{ spec: { Labels: { [STACK_LABEL]: 'shop' } }, slots: [] } as unknown as Volume, store]
+  for (const name of ['first', 'second']) await shop.submit([], named(specs, name))
+  t.same(
+    [namesIn(shop), migratedSince(store, volume, 0), migratedSince(store, volume, index)],
+    [['second'], 'a', undefined],
   )
+})
+
+t.test('a deployer names a service that only an admin may change, within the limit', async (t) => {
+  const { ci, admin, cluster } = await deployerApi(t)
+  const specs = [serviceOf('shop', 'vpn', { container: { CapabilityAdd: ['CAP_SYS_ADMIN'] } })]
+  await admin.ask('POST', '/services/create', { body: specs[0] })
+  const deploy = (name: string) => ci.ask('POST', '/swarmd/stacks/shop/releases', { body: named(specs, name) })
+  t.match((await deploy('tunnel')).json, { Outcome: 'unchanged' })
+  t.match(await deploy('x'.repeat(256)), { status: 400, message: /container_name: 256, 255 at most/ })
+  t.strictSame(currentNames(cluster.store.releasesOf('shop')), [{ service: 'shop_vpn', name: 'tunnel' }])
 })

@@ -95,7 +95,7 @@ const OF_STACKS: Cases = {
   'a drain lets a job finish': { name: 'drain during a migration' },
   'a drain lets a one-shot service finish': { name: 'drain during a migration', migration: 'one-shot' },
   'a job on a lost node gets no second task': { name: 'lost node during a migration', order: 'start-first' },
-  'a rollback runs no old one-shot service': {
+  'a container name makes no release, and a rollback runs no old one-shot service': {
     name: 'rollback after a migration',
     migration: 'one-shot',
     order: 'start-first',

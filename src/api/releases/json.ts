@@ -22,6 +22,8 @@ export interface ReleasedService {
   readonly RegistryAuth?: string
   /** If given, the release is refused when the service's spec has changed since this version (`PlannedAction.Version`). */
   readonly Version?: number
+  /** The service's `container_name` in a project; empty if it has none. Without the field, the service keeps its name. */
+  readonly ContainerName?: string
 }
 
 export interface ReleasedPayload {

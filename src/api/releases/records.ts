@@ -72,6 +72,14 @@ export interface CleanedObject {
   readonly reason?: string
 }
 
+/** The `container_name` that a service has in its project. */
+export interface ContainerName {
+  /** the service's full name */
+  readonly service: string
+  /** empty if the service has none */
+  readonly name: string
+}
+
 export interface ReleaseRecord {
   readonly stack: string
   /** the release's number, counted from 1 in each stack; the stored history may have gaps */
@@ -89,6 +97,10 @@ export interface ReleaseRecord {
   /** One step for each service that the request names or removes, in the order of execution. */
   readonly steps: readonly ReleaseStep[]
   readonly cleanUp?: readonly CleanedObject[]
+  /** Sorted by service. A service is missing until an `up` has told its name. */
+  readonly containerNames?: readonly ContainerName[]
+  /** The version of the live release before its `containerNames` changed. None of its steps has run since. */
+  readonly stepsVersion?: number
   readonly state: ReleaseState
   /** for users: why the release failed or what superseded it, unless a step gives the reason */
   readonly reason: string

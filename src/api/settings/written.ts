@@ -12,8 +12,6 @@ import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stacks/stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
 import { rowMaker, type Scope, type Setting } from './setting.ts'
 
-/** The label of a service that holds its `container_name`. */
-export const CONTAINER_NAME_LABEL = 'io.swarmctl.container-name'
 /** The label of a node that holds its ssh login. */
 export const SSH_LABEL = 'io.swarmctl.ssh'
 /** The name that `cluster create` has given a cluster. Its prefix is not that of settings, so that managers of every version store it. */
@@ -71,15 +69,6 @@ export const WRITTEN: readonly Setting[] = [
     help: 'the node on which `up --node` keeps the service’s project',
     format: ANY_TEXT,
     level: LEVELS.projectHabits,
-    role: 'deployer',
-    writer: 'swarmctl',
-  }),
-  row({
-    label: CONTAINER_NAME_LABEL,
-    scopes: ['service'],
-    help: 'the `container_name` that the service has in its project',
-    format: ANY_TEXT,
-    level: LEVELS.containerNames,
     role: 'deployer',
     writer: 'swarmctl',
   }),

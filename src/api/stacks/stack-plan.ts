@@ -61,6 +61,8 @@ export interface WantedService {
   readonly KeepImage: boolean
   /** whether a replicated service keeps its present number of replicas, because the files state none */
   readonly KeepScale?: boolean
+  /** as `ReleasedService.ContainerName` */
+  readonly ContainerName?: string
 }
 
 export interface WantedStack {
@@ -130,6 +132,13 @@ export interface PlannedAction {
   }
 }
 
+/** A change of a service's `container_name`. An empty name means none. */
+export interface Renaming {
+  readonly Service: string
+  readonly From: string
+  readonly To: string
+}
+
 export interface StackPlan {
   /** name of the stack, or ANY_STACK */
   readonly Stack: string
@@ -146,6 +155,8 @@ export interface StackPlan {
   readonly Surplus?: readonly string[]
   /** the actions, in the order of execution */
   readonly Actions: readonly PlannedAction[]
+  /** the changed `container_name`s, which alone make no release */
+  readonly Renamings?: readonly Renaming[]
   /** references of services to missing objects: `service st_web: secret not found: x` */
   readonly Missing: readonly string[]
   /** warnings about labels without effect: `service st_web: label … has no effect` */

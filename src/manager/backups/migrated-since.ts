@@ -12,7 +12,7 @@ import { recordedStacks } from '../volumes/records/volume-users.ts'
 export function migratedSince(view: StoreView, volume: Volume, index: number): string | undefined {
   for (const stack of new Set(recordedStacks(volume).filter(Boolean))) {
     for (const release of view.releasesOf(stack)) {
-      const name = (release.state === 'running' || release.meta.version > index) && migrationOf(view, release, index)
+      const name = (release.state === 'running' || hasStepsSince(release, index)) && migrationOf(view, release, index)
       if (name) return name
     }
     const migration = view.servicesOfStack(stack).find((service) => hasRunSince(view, service, index))
@@ -21,12 +21,16 @@ export function migratedSince(view: StoreView, volume: Volume, index: number): s
   return undefined
 }
 
+function hasStepsSince({ stepsVersion, meta }: Release, index: number): boolean {
+  return (stepsVersion ?? meta.version) > index
+}
+
 /** The job of a `pre_start` step is removed after its run, so only its release remembers it. */
 function migrationOf(view: StoreView, release: Release, index: number): string | undefined {
   if (release.cause !== 'deploy') return undefined
   const specs = release.revisionIds.flatMap((id) => view.get('revision', id)?.spec ?? [])
   const migrations = specs.filter((spec) => isMigrationIn(view, release, spec)).map(({ Name }) => Name)
-  const counts = (state: string): boolean => release.meta.version > index || state === 'waiting' || state === 'applied'
+  const counts = (state: string): boolean => hasStepsSince(release, index) || state === 'waiting' || state === 'applied'
   return release.steps.find(
     ({ service, action, state, runsPreStart }) =>
       counts(state) && (runsPreStart || (action !== 'keep' && action !== 'remove' && migrations.includes(service))),

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Config, Network, Release, Revision, Secret, Service, StoreObject } from '../../api/objects.ts'
+import { renamed } from '../../api/projects/stored-names.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
@@ -264,7 +265,8 @@ function authorizeHistory(
   const isAllowed =
     object.kind === 'revision'
       ? change === 'create' && mayAddRevision(view, asker, object)
-      : change === 'remove' || (change === 'create' ? mayAddRelease(view, asker, object) : onlyOvertakes(view, object))
+      : change === 'remove' ||
+        (change === 'create' ? mayAddRelease(view, asker, object) : mayUpdateRelease(view, asker, object))
   if (!isAllowed)
     throw new CodedError('FORBIDDEN', `only the leader may ${change} such a ${object.kind}`, {
       details: { rule: 'role' },
@@ -300,8 +302,11 @@ function mayAddRelease(view: StoreView, { caller, rights }: Asker, release: Rele
   }
 }
 
-function onlyOvertakes(view: StoreView, next: Release): boolean {
+/** A user may overtake a release, and a deployer may change the names of its containers. */
+function mayUpdateRelease(view: StoreView, { rights }: Asker, next: Release): boolean {
   const stored = view.get('release', next.id)
-  const { reason, endedAt } = next
-  return stored?.state === 'running' && isDeepStrictEqual(next, { ...stored, state: 'overtaken', reason, endedAt })
+  const { reason, endedAt, containerNames } = next
+  if (!stored) return false
+  if (may(rights, 'deploy') && isDeepStrictEqual(next, renamed(stored, containerNames))) return true
+  return stored.state === 'running' && isDeepStrictEqual(next, { ...stored, state: 'overtaken', reason, endedAt })
 }

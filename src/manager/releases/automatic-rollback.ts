@@ -2,6 +2,7 @@
 // has chosen. It never leads a service's names into or out of the cluster, because the side that they lead to may have taken writes.
 
 import type { Release, Revision, Service } from '../../api/objects.ts'
+import { restoredNames } from '../../api/projects/stored-names.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import { SERVICE } from '../../api/settings/services.ts'
@@ -61,6 +62,7 @@ export function startAutomaticRollback(
       ...moved.map((service): ReleaseStep => ({ service, action: 'keep', state: 'applied' })),
     ],
     contents,
+    containerNames: restoredNames(failed.containerNames, base, [...revisions.keys()]),
   }
   return {
     transactions: [nextTransaction(view, draft, context, failed)],

@@ -2,18 +2,17 @@
 
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { isSameButName, withNameOf } from '../../api/projects/container-names.ts'
 import { isRunService } from '../../api/projects/run-service.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { specsEqual } from '../../api/specs/spec-equality.ts'
+import { isSameSpec, specsEqual } from '../../api/specs/spec-equality.ts'
 import { isScoped } from '../rbac/scoped-view.ts'
 import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 
 /**
  * How a service differs from a revision. A forced restart (`service update --force`) counts as `none`, because a rollback must not restart
- * tasks to undo it. So does a container's name, which is stored without a release.
+ * tasks to undo it.
  */
 export type Difference = 'none' | 'scale' | 'other'
 
@@ -59,7 +58,7 @@ function isRunRelease(view: StoreView, release: Release, before: Release | undef
   if (changed.length === 0 || !changed.every(isOfRun)) return false
   // If the release before it is gone or was overtaken, this one is the only record of the other services.
   if (!earlier || before?.state === 'overtaken') return withoutRuns(own).size === 0
-  return [...withoutRuns(own)].every(([name, { spec }]) => isSameButName(spec, earlier.get(name)?.spec ?? {}))
+  return [...withoutRuns(own)].every(([name, { spec }]) => isSameSpec(spec, earlier.get(name)?.spec ?? {}))
 }
 
 /** The release's revisions, by service name. */
@@ -98,7 +97,7 @@ export function changeSince({ baseIndex }: Release, service: Service): Differenc
 }
 
 function difference(service: Service, spec: ServiceSpec): Difference {
-  if (updateOf(service, { spec: withNameOf(spec, service.spec) }).kind !== 'scale or restart') return 'other'
+  if (updateOf(service, { spec }).kind !== 'scale or restart') return 'other'
   return specsEqual(service.spec.Mode, spec.Mode) ? 'none' : 'scale'
 }
 

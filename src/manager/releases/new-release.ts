@@ -1,6 +1,7 @@
 // Builds the transactions that add a release to the history of its stack.
 
 import type { Release, Revision } from '../../api/objects.ts'
+import { currentNames, type Names } from '../../api/projects/stored-names.ts'
 import type { ReleaseRecord, RevisionRecord } from '../../api/releases/records.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -24,6 +25,8 @@ export interface Draft
   readonly id: string
   /** The spec and registry login of each service of the stack. */
   readonly contents: readonly Content[]
+  /** By default, those of the release before. */
+  readonly containerNames?: Names
 }
 
 /**
@@ -45,10 +48,11 @@ export function nextTransaction(
   context: Pick<ReconcileContext, 'nowMs' | 'random'>,
   ended?: Release,
 ): Transaction {
-  const { id, contents, ...fields } = draft
   const time = formatTime(context.nowMs)
   const meta = { version: 0, createdAt: time, updatedAt: time }
   const history = view.releasesOf(draft.stack)
+  const { id, contents, containerNames = currentNames(history), ...fields } = draft
+  const services = new Set(contents.map(({ spec }) => spec.Name))
   const usable = groupBy(usableRevisions(view, draft.stack, context.nowMs), ({ spec }) => spec.Name ?? '')
   const creations: (readonly Change[])[] = []
   const revisionIds = contents.toSorted(byName).map(({ spec, registryAuth }) => {
@@ -74,6 +78,7 @@ export function nextTransaction(
     isDetached: false,
     timeoutMs: 0,
     revisionIds,
+    ...(containerNames && { containerNames: containerNames.filter(({ service }) => services.has(service)) }),
     ...fields,
   }
   // Check that the earlier releases are unchanged: a reused revision is safe from removal only while its release exists.

@@ -2,7 +2,6 @@
 
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { isSameButName } from '../../api/projects/container-names.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -134,7 +133,7 @@ function isRestoredUndone(view: StoreView, stack: string, { spec, jobStatus, sch
   if (!jobStatus?.isIdle || schedule) return false
   const attempts = view.releasesOf(stack).flatMap((release) => {
     const revision = revisionsIn(view, release).get(spec.Name ?? '')
-    const hasDeployed = release.cause === 'deploy' && revision !== undefined && isSameButName(revision.spec, spec)
+    const hasDeployed = release.cause === 'deploy' && revision !== undefined && isSameSpec(revision.spec, spec)
     return hasDeployed ? release.steps.filter(({ service }) => service === spec.Name) : []
   })
   return attempts.length > 0 && attempts.every(({ state }) => state !== 'done')

@@ -3,12 +3,11 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
-import { labelledName, withNameOf } from '../../api/projects/container-names.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { isSameSpec, specsEqual } from '../../api/specs/spec-equality.ts'
+import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { integerOf } from '../../lib/encoding/exact-json.ts'
 import { assert } from '../../lib/errors.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -154,20 +153,11 @@ function withLaterScale(release: Release, current: Service, spec: ServiceSpec): 
   return Mode?.Replicated && changeSince(release, current) === 'scale' ? { ...spec, Mode } : spec
 }
 
-/** A service may have got its label after the release. Other aliases, though, show that it had another name then. */
-function withLaterName(restored: ServiceSpec, current: ServiceSpec): ServiceSpec {
-  const hasSameAliases = specsEqual(restored.TaskTemplate?.Networks, current.TaskTemplate?.Networks)
-  return labelledName(restored) === undefined && hasSameAliases ? withNameOf(restored, current) : restored
-}
-
 function restored(view: StoreView, writer: Writer, release: Release, current: Service, revision: Revision): Service {
   const { Mode, TaskTemplate: { ForceUpdate: _forced, ...template } = {} } = revision.spec
   const spec: ServiceSpec =
     differenceOf(current, revision) === 'other'
-      ? {
-          ...withLaterName(revision.spec, current.spec),
-          TaskTemplate: { ...template, ...integerOf(current.spec.TaskTemplate, 'ForceUpdate') },
-        }
+      ? { ...revision.spec, TaskTemplate: { ...template, ...integerOf(current.spec.TaskTemplate, 'ForceUpdate') } }
       : { ...current.spec, ...(Mode && { Mode }) }
   const offered = { ...current, previousRegistryAuth: revision.registryAuth }
   const login = loginAfterRollback(offered, spec, view.tasksOfService(current.id))

@@ -58,12 +58,20 @@ export const RELEASE_SCENARIOS = {
   },
 
   async 'rollback after a migration'(stage: Stage): Promise<void> {
-    for (let version = 1; version <= 2; version++) {
-      await deploy(stage, migrated(stage, 'once'))
+    const versions = [migrated(stage, 'once'), migrated(stage, 'once')] as const
+    for (const [at, specs] of versions.entries()) {
+      await deploy(stage, specs, `-${at}`)
       await expectLive(stage)
+    }
+    // Each deployment of a job is a release.
+    if (stage.settings.migration !== 'job') {
+      const { id } = stage.view.releasesOf(STACK).at(-1)!
+      await deploy(stage, versions[1], '-renamed')
+      await expectNames(stage, '-renamed', id)
     }
     await stage.ask(stage.pipelines.rollback())
     await expectLive(stage)
+    await expectNames(stage, '-0')
   },
 
   /** The second release leaves the failed migration as it is, so the rollback to it restores one that has never completed. */
@@ -165,8 +173,17 @@ function migrated(stage: Stage, program: Program): readonly ServiceSpec[] {
   ]
 }
 
-function deploy(stage: Stage, specs: readonly ServiceSpec[]): Promise<void> {
-  return stage.ask(stage.pipelines.deployment(specs, { RollbackOnFailure: true }))
+function deploy(stage: Stage, specs: readonly ServiceSpec[], nameSuffix?: string): Promise<void> {
+  return stage.ask(stage.pipelines.deployment(specs, { RollbackOnFailure: true }, nameSuffix))
+}
+
+/** @param releaseId of the newest release, if that is known */
+function expectNames(stage: Stage, suffix: string, releaseId?: string): Promise<void> {
+  return stage.expect('container names follow releases, and make none', `names end in ${suffix}`, TIMEOUT_MS, () => {
+    const { id, containerNames = [] } = stage.view.releasesOf(STACK).at(-1)!
+    const web = containerNames.find(({ service }) => service === `${STACK}_web`)
+    return web?.name === `${STACK}_web${suffix}` && id === (releaseId ?? id)
+  })
 }
 
 async function beginMigration(stage: Stage): Promise<Run> {

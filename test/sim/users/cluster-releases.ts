@@ -72,8 +72,10 @@ export class Pipelines {
     } while (this.#happens(0.15))
   }
 
-  deployment(specs: readonly ServiceSpec[], options: Omit<DeployRequest, 'Services'>): Command {
-    const request = { ...options, Services: specs.map((Spec) => ({ Spec })) }
+  /** @param suffix as `up`, the deployment gives each service a `container_name`: its own name with this end */
+  deployment(specs: readonly ServiceSpec[], options: Omit<DeployRequest, 'Services'>, suffix?: string): Command {
+    const Services = specs.map((Spec) => ({ Spec, ...(suffix && { ContainerName: `${Spec.Name}${suffix}` }) }))
+    const request = { ...options, Services }
     const images = specs.map(({ Name, TaskTemplate }) => `${Name}=${TaskTemplate?.ContainerSpec?.Image}`)
     return {
       text: `stack deploy ${images.join(' ')} ${JSON.stringify(options)}`,

@@ -101,6 +101,7 @@ export type ClusterProperty =
   | 'one release runs at a time'
   | 'a live release is what was asked for'
   | 'a release keeps its order'
+  | 'container names follow releases, and make none'
   | 'a live release serves'
   | 'a step runs once'
   | 'a one-off command starts once, for its client'

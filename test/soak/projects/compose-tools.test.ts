@@ -9,6 +9,7 @@ import { Lab } from '../../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
 import { CLUSTER_SOCKET } from '../../../src/cli/docker/address.ts'
 import { shell } from '../../e2e/support/volume-lab.ts'
+import { ask } from '../../support/api-client.ts'
 import { TwinProject } from './twin-project.ts'
 
 const composeProgram = fromConda('docker-compose')
@@ -182,8 +183,8 @@ t.test('after a move, the names of the containers mean the tasks on cluster.sock
   t.equal(await owner('shop-db'), '/shop-db', 'a running container keeps its name')
   await docker('rm -f shop-db')
   t.equal(await docker('exec shop-db hostname'), hostname, 'rm has taken Compose’s container, and left the task')
-  await swarmctl(`service update --label-rm io.swarmctl.container-name --quiet shop_vpn`)
-  t.match(await owner('vpn'), /^\/shop_vpn\.1/, 'without the label, Compose’s container tells the service')
+  await ask(manager.paths.swarmdSocket, 'DELETE', '/swarmd/stacks/shop/releases')
+  t.match(await owner('vpn'), /^\/shop_vpn\.1/, 'without the stored names, Compose’s container tells the service')
   await swarmctl('service scale shop_web=0')
   await t.rejects(docker('cp shop-web-1:/etc/hostname -'), /no task of shop_web is running/)
 })

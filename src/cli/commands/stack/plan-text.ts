@@ -18,7 +18,7 @@ const SIGNS: Readonly<Record<PlannedAction['Action'], string>> = {
 const LONGEST_VALUE = 160
 
 /** A plan that can also contain changes of other kinds of objects, such as nodes. */
-export interface ShownPlan extends Pick<StackPlan, 'Stack' | 'StoreVersion' | 'Release'> {
+export interface ShownPlan extends Pick<StackPlan, 'Stack' | 'StoreVersion' | 'Release' | 'Renamings'> {
   readonly Actions: readonly ShownAction[]
 }
 
@@ -50,7 +50,8 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
   const head = `${subject}${plan.StoreVersion === undefined ? '' : ', compared with the cluster'}`
   const note = runningNote(plan)
   if (lines.length > 0) return `${head}\n\n${lines.join('\n')}\n\n${summary(Actions)}\n${note}`
-  return `${head}: ${hasChanges(plan) ? 'no object changes, but the deployment makes a new release' : 'nothing to do'}.\n${note}`
+  const unchanged = plan.Renamings ? 'only names of containers change' : 'nothing to do'
+  return `${head}: ${hasChanges(plan) ? 'no object changes, but the deployment makes a new release' : unchanged}.\n${note}`
 }
 
 /** One line for each database server that stops for the service's step. The label has no effect on a `pre_start` step. */

@@ -17,6 +17,7 @@ export interface PlannedService {
   readonly spec: ServiceSpec
   /** the header X-Registry-Auth, or '' */
   readonly auth: string
+  readonly containerName?: string | undefined
 }
 
 export interface ServiceOptions {
@@ -64,7 +65,8 @@ export async function plannedServices(
         return { ...each, ConfigName: name, ConfigID: id }
       }),
     })
-    services.push({ action, spec, auth: sendAuth ? await authOf(context, wanted) : '' })
+    const auth = sendAuth ? await authOf(context, wanted) : ''
+    services.push({ action, spec, auth, containerName: wanted.ContainerName })
   }
   return services
 }

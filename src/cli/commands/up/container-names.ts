@@ -1,16 +1,16 @@
-// Stores a `container_name` that the aliases do not tell in a label, which replaces no task, and tells the user of a move where those
-// names work now. Pure.
+// Sends the cluster each service's `container_name`, and tells the user of a move where those names work now. Pure.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
+import { LIMITS } from '../../../api/limits.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
-import { containerNameOf, labelledName, withNameLabel } from '../../../api/projects/container-names.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CLUSTER_SOCKET } from '../../docker/address.ts'
-import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
+import type { DesiredStack } from '../stack/desired-stack.ts'
 import type { ComposeContainer } from './installation.ts'
 
 /** Each `container_name` of a project, by the name of its service in the cluster. */
@@ -29,25 +29,30 @@ export function containerNamesIn(stack: string, { services }: ComposeModel): Con
   )
 }
 
-/** @returns `desired` itself if no service needs the label */
-export function withContainerNames(
-  desired: DesiredStack,
-  plan: StackPlan,
-  { containerNames, current }: Pick<NamedMove, 'containerNames' | 'current'>,
-): DesiredStack {
-  if ((plan.FeatureLevel ?? 0) < LEVELS.containerNames) return desired
-  const isOwn = (network: string): boolean => desired.networks.own.some(({ Name }) => Name === network)
-  const next = withSpecs(desired, (spec) => {
-    const name = containerNames.get(spec.Name ?? '')
-    if (name !== undefined && name !== containerNameOf(spec, isOwn)) return withNameLabel(spec, name)
-    // An unchanged service keeps its stored label, unless the deployment has an empty one.
-    const isUnchanged = plan.Actions.some(
-      ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action === 'none',
-    )
-    const hasOldName = current.some((one) => one.Name === spec.Name && labelledName(one) !== undefined)
-    return isUnchanged && hasOldName && labelledName(spec) === undefined ? withNameLabel(spec, '') : spec
+/** An older cluster ignores the names. A name past the limit is left out, because older versions deployed such a file. */
+export function withContainerNames(desired: DesiredStack, names: ContainerNames): DesiredStack {
+  const services = desired.services.map((service) => {
+    const name = names.get(service.Spec.Name ?? '') ?? ''
+    return { ...service, ContainerName: name.length > LIMITS.containerNameCharacters ? '' : name }
   })
-  return next.services.every(({ Spec }, at) => Spec === desired.services[at]?.Spec) ? desired : next
+  return { ...desired, services }
+}
+
+/** Compose refuses such a file. Older versions deployed it, so it is only a warning. */
+export function sameNameWarnings(names: ContainerNames): readonly string[] {
+  return [...groupBy([...names], ([, name]) => name)]
+    .filter(([, owners]) => owners.length > 1)
+    .map(
+      ([name, owners]) =>
+        `${owners.map(([service]) => service).join(' and ')} have the same container_name ${printable(name)}, so \`docker exec\` refuses that name`,
+    )
+}
+
+export function renamingsText({ Renamings = [] }: StackPlan): string {
+  const shown = (name: string): string => printable(name) || '(none)'
+  return Renamings.map(
+    ({ Service, From, To }) => `container_name of ${Service}: ${shown(From)} -> ${shown(To)}\n`,
+  ).join('')
 }
 
 /** A cron job's `docker exec NAME dump | gzip` would go on with exit code 0 and an empty dump. Empty if no service has moved. */

@@ -20,7 +20,7 @@ import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.
 import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
-import { type ContainerNames, containerNamesIn } from './container-names.ts'
+import { type ContainerNames, containerNamesIn, withContainerNames } from './container-names.ts'
 import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
 import {
@@ -193,7 +193,11 @@ export async function planProject(
         { ...packed, startsEnded: true, isProject: true, alwaysResolved },
         current,
       )
-      return withPulled(withDeployedLabels(complete, current, exposed), remembered, current)
+      return withPulled(
+        withDeployedLabels(withContainerNames(complete, containerNames), current, exposed),
+        remembered,
+        current,
+      )
     },
   }).catch((error: unknown) => {
     // The plan refuses a route whose object the cluster lacks too, but does not know the file.

@@ -20,7 +20,7 @@ import { StackReleases } from '../stack/release/stack-releases.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
-import { goneNamesText, withContainerNames } from './container-names.ts'
+import { goneNamesText, renamingsText, sameNameWarnings } from './container-names.ts'
 import { type DataPlan, type DataSite, planData } from './data-plan.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
@@ -108,8 +108,7 @@ async function deploy(
 ): Promise<Prepared> {
   const { flags, current, nodes, installation, prepared: first } = planned
   const client = await context.client()
-  const moved = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
-  const complete = withContainerNames(moved, first.plan, planned)
+  const complete = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
   const wanted = complete.services.map(({ Spec }) => Spec)
   const site = dataSite(context, planned, wanted)
   const { change } = site
@@ -122,7 +121,10 @@ async function deploy(
   const images = await withKeptImages(context, planned, complete, data)
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
   context.stdout.write(
-    data.text + images.text + (current.length === 0 ? retirementText(change.stack, installation) : ''),
+    data.text +
+      images.text +
+      renamingsText(prepared.plan) +
+      (current.length === 0 ? retirementText(change.stack, installation) : ''),
   )
   const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
   for (const text of [
@@ -131,6 +133,7 @@ async function deploy(
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
+    ...sameNameWarnings(planned.containerNames),
     ...siblingWarnings(prepared.desired, current),
     ...vpnWarnings(prepared.desired, prepared.plan),
     ...socketWarnings(wanted, nodes.length, home),

@@ -3,14 +3,9 @@
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
-import {
-  containerNameOf,
-  hasDefaultName,
-  isOfProject,
-  labelledName,
-  stackAndKey,
-} from '../../../api/projects/container-names.ts'
+import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/projects/container-names.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
+import { currentNames, nameIn } from '../../../api/projects/stored-names.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
@@ -28,7 +23,7 @@ const NAMED_SERVICES = 8
 export function projectReference(view: StoreView, name: string, stopped: readonly Labels[] = []): string | undefined {
   const found = view
     .list('service')
-    .filter((service) => isOfProject(service.spec) && !standInOf(service) && !isRunService(service.spec))
+    .filter((service) => !standInOf(service) && !isRunService(service.spec))
     .flatMap((service) => referenceIn(view, service, name, stopped) ?? [])
   if (found.length <= 1) return found[0]
   const choices = someOf(found.toSorted(), NAMED_SERVICES)
@@ -38,14 +33,16 @@ export function projectReference(view: StoreView, name: string, stopped: readonl
 function referenceIn(view: StoreView, { spec }: Service, name: string, stopped: readonly Labels[]): string | undefined {
   const { Name = '', Mode } = spec
   const { stack, key } = stackAndKey(spec)
+  const stored = nameIn(currentNames(view.releasesOf(stack)), Name)
+  if (stored === undefined && !isOfProject(spec)) return undefined
   const isKey = (text: string | undefined): boolean => text !== undefined && validKey(stack, text) === key
   const isOwn = (id: string): boolean => view.get('network', id)?.spec.Labels?.[STACK_LABEL] === stack
-  if (containerNameOf(spec, isOwn) === name) return Name
+  if (containerNameOf(spec, isOwn, stored) === name) return Name
   const [, given, number] =
     (name.startsWith(`${stack}-`) && /^(.+)-([1-9]\d*)$/.exec(name.slice(stack.length + 1))) || []
   // The only replica need not be in slot 1, and a global service has no slots.
   if (isKey(given)) return number === '1' && (Mode?.Replicated?.Replicas ?? 1) <= 1 ? Name : `${Name}.${number}`
-  if (labelledName(spec) !== undefined || hasDefaultName(spec)) return undefined
+  if (stored !== undefined || hasDefaultName(spec)) return undefined
   const isComposes = (labels: Labels): boolean =>
     labels['com.docker.compose.project'] === stack &&
     labels['com.docker.compose.oneoff'] !== 'True' &&

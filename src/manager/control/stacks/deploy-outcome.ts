@@ -1,10 +1,10 @@
 // Decides whether a deployment creates a release. Both the plan and the deployment call this, so they always agree.
 
 import type { Release } from '../../../api/objects.ts'
-import { isSameButName } from '../../../api/projects/container-names.ts'
 import type { DeployRequest, ReleaseAnswer } from '../../../api/releases/json.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { isSameSpec } from '../../../api/specs/spec-equality.ts'
 import { revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -45,7 +45,7 @@ function leadsTo(
   const stepped = new Set(release.steps.map(({ service }) => service))
   const hasSpec = (spec: ServiceSpec): boolean => {
     const revision = revisions.get(spec.Name ?? '')
-    return revision !== undefined && stepped.has(spec.Name ?? '') && isSameButName(revision.spec, spec)
+    return revision !== undefined && stepped.has(spec.Name ?? '') && isSameSpec(revision.spec, spec)
   }
   return specs.every(hasSpec) && (!Prune || revisions.size === specs.length)
 }

@@ -31,7 +31,6 @@ import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isLive } from '../../tasks/slots.ts'
 import { wantedServices } from './claim-checks.ts'
-import { withStoredName } from './container-names.ts'
 import { planStackDeployment } from './stack-plan.ts'
 
 /**
@@ -49,8 +48,7 @@ export function checkDeployment(
   const { Prune = false } = request
   const specs = acceptedSpecs(view, asker, stack, request)
   if (specs.length === 0) throw invalidArgument('a release needs a service')
-  const released = specs.map((spec) => withStoredName(view, spec))
-  checkSteps(view, asker, stack, plannedSteps(view, stack, released, Prune).steps, released)
+  checkSteps(view, asker, stack, plannedSteps(view, stack, specs, Prune).steps, specs)
   const wanted = specs.map((Spec) => ({ Spec, Secrets: [], Configs: [], KeepImage: false }))
   // The plan is not needed, only its checks of ports and routes.
   planStackDeployment(view, stack, { Networks: [], Secrets: [], Configs: [], Services: wanted, Prune })

@@ -3,6 +3,7 @@
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
 import type { Release, Service } from '../../../api/objects.ts'
+import { currentNames, deployedNames, renamings } from '../../../api/projects/stored-names.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -25,7 +26,6 @@ import { hasZeroReplicas, isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, newest as newestTask } from '../../tasks/slots.ts'
 import { outdatedWith, tasksReplaced } from '../services/tasks-replaced.ts'
 import { isRelease } from './claim-checks.ts'
-import { withStoredName } from './container-names.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 
 /**
@@ -41,9 +41,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
 
   const objectOf = wantedObjects(view, rights, wanted, Actions)
   const named = Actions.filter(({ Kind, Action }) => Kind === 'service' && Action !== 'remove')
-  const specs = new Map(
-    named.map((action): [string, ServiceSpec] => [action.Name, withStoredName(view, objectOf(action).spec)]),
-  )
+  const specs = new Map(named.map((action): [string, ServiceSpec] => [action.Name, objectOf(action).spec]))
   const { outcome, steps } = deployOutcome(view, stack, [...specs.values()], wanted)
   const changing = new Map(steps.filter(({ action }) => action !== 'keep').map((step) => [step.service, step]))
   const handOver = new HandOver(
@@ -75,8 +73,11 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
   const ordered = hasFeature(view.cluster(), 'safeUpdates')
     ? inRemovalOrder(view, Actions, [...specs.values()])
     : Actions
+  const names = currentNames(view.releasesOf(stack))
+  const Renamings = renamings(names, deployedNames(names, wanted.Services))
   return {
     ...plan,
+    ...(Renamings.length > 0 && { Renamings }),
     Release: { Outcome: outcome, ...(newest?.state === 'running' && { Running: newest.number }) },
     Actions: withoutNeeded(view, stack, ordered, outcome !== 'unchanged').map((action) => {
       const [step, spec] = [changing.get(action.Name), specs.get(action.Name)]

@@ -5,7 +5,6 @@ import { standInOf } from '../../../api/hooks/step-job.ts'
 import { databaseLabelProblem, serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
 import { socketRoleProblem } from '../../../api/mounts/socket-checks.ts'
 import type { Config, Network, Secret, Service } from '../../../api/objects.ts'
-import { withNameOf } from '../../../api/projects/container-names.ts'
 import { sameContainerOptions } from '../../../api/services/container-labels.ts'
 import { labelWarnings, serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import type { Annotations, ServiceSpec } from '../../../api/spec.ts'
@@ -80,7 +79,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     standsFor: external.get(object.id),
   })
   const replaced = new Set<string>()
-  const plan = planStack(stack, withoutRenamings(wanted, services), {
+  const plan = planStack(stack, wanted, {
     networks: view
       .list('network')
       .filter((network) => isOwn(network) || wantedNetworks.has(network.spec.Name ?? ''))
@@ -122,16 +121,6 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     StoreVersion: view.index,
     ...(Warnings.length > 0 && { Warnings }),
   }
-}
-
-/** A container's name is stored without a release, so the plan does not count it as a change. */
-function withoutRenamings(wanted: WantedStack, services: readonly Service[]): WantedStack {
-  const current = new Map(services.map(({ spec }) => [spec.Name, spec]))
-  const Services = wanted.Services.map((one) => ({
-    ...one,
-    Spec: withNameOf(one.Spec, current.get(one.Spec.Name) ?? one.Spec),
-  }))
-  return { ...wanted, Services }
 }
 
 /** Warnings about mistakes in labels. Labels that are already stored are included, because the user's Compose files still contain them. */

@@ -1,9 +1,11 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
+import { isDeepStrictEqual } from 'node:util'
 import { userName } from '../../../api/cluster/audit.ts'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { hasFeature, LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
+import { currentNames, deployedNames, renamed, restoredNames } from '../../../api/projects/stored-names.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
@@ -31,7 +33,6 @@ import type { ControlContext } from '../context.ts'
 import { externalMoveWarnings } from '../services/external-move-warnings.ts'
 import { scaleDownWarnings } from '../services/scale-down-warnings.ts'
 import { loginWarnings, specWarnings } from '../services/services.ts'
-import { storeContainerNames, withStoredName } from './container-names.ts'
 import { deployOutcome } from './deploy-outcome.ts'
 import { checkDeployment, checkRouteContents, checkSteps, requireRestorable } from './release-checks.ts'
 import { rollbackTarget } from './rollback-target.ts'
@@ -60,10 +61,8 @@ export async function deployRelease(
   const repeated = view.get('release', context.objectId)
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const asker = { caller, rights }
-  const accepted = checkDeployment(view, asker, stack, request)
-  checkRouteContents({ before: view, after: wholeView(view) }, stack, accepted, request)
-  await storeContainerNames(context, accepted)
-  const specs = accepted.map((spec) => withStoredName(context.view, spec))
+  const specs = checkDeployment(view, asker, stack, request)
+  checkRouteContents({ before: view, after: wholeView(view) }, stack, specs, request)
 
   const services = releasedServices(view, stack)
   const warnings = new Map<string, readonly string[]>()
@@ -77,6 +76,7 @@ export async function deployRelease(
     ])
     return { spec, registryAuth: next?.registryAuth ?? sent }
   })
+  const naming = hasFeature(view.cluster(), 'containerNames') ? request.Services : []
   const stored = await store(context, caller, stack, (now): Intent => {
     const newest = now.releasesOf(stack).at(-1)
     const { outcome, steps } = deployOutcome(now, stack, specs, request)
@@ -84,9 +84,11 @@ export async function deployRelease(
     const stepped = new Set(steps.map(({ service }) => service))
     const others = [...lastingServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
     checkCount('services in a release', LIMITS.releaseServices, steps.length + others.length)
-    const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp) }
+    const containerNames = deployedNames(currentNames(now.releasesOf(stack)), naming)
+    const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp), containerNames }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
+  if (stored.outcome === 'unchanged') await renameContainers(context, stack, naming)
   if (stored.outcome !== 'busy') {
     await renewLogins(context, stack, named)
     await adoptZeroReplicas(context, specs)
@@ -129,6 +131,7 @@ export async function rollBackRelease(
       asker: { caller, rights },
       steps,
       contents,
+      containerNames: restoredNames(newest.containerNames, target, [...lastingRevisions(now, target).keys()]),
       ...optionsOf(request),
     }
   })
@@ -198,6 +201,19 @@ function optionsOf({
   TimeoutMs = 0,
 }: ReleaseOptions): Partial<Draft> {
   return { message: Message, rollsBackOnFailure: RollbackOnFailure, isDetached: Detach, timeoutMs: TimeoutMs }
+}
+
+/** Names that are the only change join the newest release. */
+async function renameContainers(
+  context: ControlContext,
+  stack: string,
+  services: DeployRequest['Services'],
+): Promise<void> {
+  await proposeCurrent(context, (view) => {
+    const newest = wholeView(view).releasesOf(stack).at(-1)
+    const names = deployedNames(newest?.containerNames, services)
+    return newest && !isDeepStrictEqual(names, newest.containerNames) ? [updateTo(renamed(newest, names))] : undefined
+  })
 }
 
 /** Updates registry logins without creating a release, because many registries' tokens change with every deployment. */

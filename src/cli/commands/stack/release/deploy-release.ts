@@ -217,9 +217,10 @@ class Deployment {
     const services = await plannedServices(context, desired, this.#plan, created, choice.sendAuth)
     const planned = new Set(Actions.filter(({ Action }) => Action === 'remove').map(({ ID }) => ID))
     return {
-      Services: services.map(({ spec, auth, action: { Version } }) => ({
+      Services: services.map(({ spec, auth, containerName, action: { Version } }) => ({
         Spec: spec,
         ...(auth !== '' && { RegistryAuth: auth }),
+        ...(containerName !== undefined && { ContainerName: containerName }),
         ...(choice.isPlanFixed && Version !== undefined && { Version }),
       })),
       Prune: desired.prune,

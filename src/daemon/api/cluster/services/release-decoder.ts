@@ -38,10 +38,18 @@ const login: Decoder<string> = (value, path) => {
   return header || undefined
 }
 
+/** Unlike `text`, this keeps an empty string, which removes the name. */
+export const containerName: Decoder<string> = (value, path) => {
+  const name = text(value, path) ?? ''
+  checkCount('characters in a container_name', LIMITS.containerNameCharacters, name.length)
+  return typeof value === 'string' ? name : undefined
+}
+
 const service = object<ReleasedService>({
   Spec: always(serviceSpecDecoder, {}),
   RegistryAuth: login,
   Version: taskCount,
+  ContainerName: containerName,
 })
 
 const services: Decoder<readonly ReleasedService[]> = (value, path) => {

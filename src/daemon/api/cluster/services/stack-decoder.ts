@@ -8,6 +8,7 @@ import {
   secretReference,
   serviceSpecDecoder,
 } from '../../../../api/validation/service-decoder.ts'
+import { containerName } from './release-decoder.ts'
 
 const network = object<WantedNetwork>({
   Name: always(text, ''),
@@ -37,6 +38,7 @@ const service = object<WantedService>({
   Configs: always(list(configReference), []),
   KeepImage: always(flag, false),
   KeepScale: flag,
+  ContainerName: containerName,
 })
 
 export const wantedStackDecoder = object<WantedStack>({

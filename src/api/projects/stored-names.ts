@@ -1,0 +1,63 @@
+// A project's `container_name`s are stored in its releases, beside the specs. In a spec, a name would count as a change of the service: it
+// would run `pre_start` steps again, shift what a rollback returns to, and be removed by each `up` of an older client. Pure.
+
+import { compareText } from '../../lib/text/compare-text.ts'
+import type { Release } from '../objects.ts'
+import type { ReleasedService } from '../releases/json.ts'
+import type { ContainerName } from '../releases/records.ts'
+import type { Renaming } from '../stacks/stack-plan.ts'
+import { isRunService } from './run-service.ts'
+
+export type Names = readonly ContainerName[] | undefined
+
+/** @param history a stack's releases, oldest first */
+export function currentNames(history: readonly Release[]): Names {
+  return history.at(-1)?.containerNames
+}
+
+export function nameIn(names: Names, service: string | undefined): string | undefined {
+  return names?.find((one) => one.service === service)?.name
+}
+
+/** A service that the deployment says nothing about keeps its name, unless another one takes it. */
+export function deployedNames(
+  names: Names,
+  services: readonly Pick<ReleasedService, 'Spec' | 'ContainerName'>[],
+): Names {
+  const given = services.flatMap(({ Spec, ContainerName: name }) =>
+    name === undefined || isRunService(Spec) ? [] : { service: Spec.Name ?? '', name },
+  )
+  return withNames(names, given)
+}
+
+/** After a rollback of these services to `target`. Where it has no name, as a release of an older version, the service keeps its own. */
+export function restoredNames(names: Names, { containerNames = [] }: Release, services: readonly string[]): Names {
+  const restored = new Set(services)
+  return withNames(
+    names,
+    containerNames.filter(({ service }) => restored.has(service)),
+  )
+}
+
+/** A first name is no change: the service has had it, and only the cluster did not know. */
+export function renamings(before: Names = [], after: Names = []): readonly Renaming[] {
+  const known = new Map(before.map(({ service, name }) => [service, name]))
+  return after
+    .map(({ service, name }) => ({ Service: service, From: known.get(service) ?? name, To: name }))
+    .filter(({ From, To }) => From !== To)
+}
+
+/** The release with other names, for a deployment that changes nothing else. */
+export function renamed(release: Release, containerNames: Names): Release {
+  const { state, meta, stepsVersion = meta.version } = release
+  return { ...release, ...(containerNames && { containerNames }), ...(state === 'live' && { stepsVersion }) }
+}
+
+function withNames(names: Names, given: readonly ContainerName[]): Names {
+  if (given.length === 0) return names
+  const [services, taken] = [new Set(given.map(({ service }) => service)), new Set(given.map(({ name }) => name))]
+  const others = (names ?? [])
+    .filter(({ service }) => !services.has(service))
+    .map((one) => (taken.has(one.name) ? { ...one, name: '' } : one))
+  return [...others, ...given].toSorted((a, b) => compareText(a.service, b.service))
+}
