@@ -77,7 +77,11 @@ export class Joiners {
     return this.#hasRunningJoiner(entry)
   }
 
+  /** One that the engine is starting counts too. Its start would fail without the namespace, and with it the joiner's update. */
   #hasRunningJoiner(owner: TaskEntry): boolean {
-    return this.all().some((joiner) => joiner.task?.joinedTaskId === owner.taskId && containerRuns(joiner))
+    return this.all().some(
+      (joiner) =>
+        joiner.task?.joinedTaskId === owner.taskId && (containerRuns(joiner) || joiner.performing?.kind === 'start'),
+    )
   }
 }
