@@ -15,6 +15,7 @@ import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
 import { aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
+import { quickOrFull } from '../support/soak.ts'
 import { type Ran, swarmctl } from './compose-run.ts'
 
 type Test = Pick<typeof t, 'teardown'>
@@ -591,10 +592,14 @@ t.test('a stack with an object that the cluster refuses changes nothing', async 
     'services: {a: {image: x, networks: [], network_mode: host, ports: [{target: 1, published: 99, mode: host}]}}',
   )
   const before = objectsOf(served)
-  const labels = served.write('labels', Array.from({ length: 200_000 }, (_, at) => `l${at}=1\n`).join(''))
+  const count = quickOrFull(20_000, 200_000)
+  const labels = served.write('labels', Array.from({ length: count }, (_, at) => `l${at}=1\n`).join(''))
   const large = served.write('large', 'x'.repeat(600_000))
   const cases: readonly (readonly [string, RegExp])[] = [
-    [`  z: {image: x, label_file: ${labels}}`, /service st_z: too many container labels: 200001, 10000 at most$/],
+    [
+      `  z: {image: x, label_file: ${labels}}`,
+      new RegExp(`service st_z: too many container labels: ${count + 1}, 10000 at most$`),
+    ],
     ['  z: {image: x, ports: ["1000-9999:1000-9999"]}', /service st_z: too many published ports: 9000, 3800 at most$/],
     [`  z: {image: x, command: ${'a'.repeat(500_000)}}`, /service st_z: service spec is too large/],
     ['  z: {image: x, hostname: "{{.Nothing}}"}', /service st_z: expanding hostname failed/],

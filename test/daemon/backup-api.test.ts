@@ -12,6 +12,7 @@ import { newAgeKey, openAgeFile, sealInSlices } from '../../src/lib/crypto/age-f
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
+import '../support/quick-scrypt.ts'
 
 const { folder, socket, cluster } = await serveApi(t)
 await cluster.init({
@@ -48,7 +49,6 @@ const file = join(folder, 'swarm.age')
 const passphraseFile = join(folder, 'passphrase')
 writeFileSync(passphraseFile, 'correct horse\n')
 
-/** For cases that are not about passphrases, whose key takes a second to derive. */
 async function newKeyFile(): Promise<{ readonly key: string; readonly recipient: string }> {
   const { identity, recipient } = await newAgeKey()
   const key = join(folder, `${recipient}.txt`)

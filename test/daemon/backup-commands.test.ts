@@ -16,6 +16,7 @@ import { LeaderLoops } from '../manager/support/leader-loops.ts'
 import { ScriptedNodes } from '../manager/support/scripted-nodes.ts'
 import { aNode } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
+import '../support/quick-scrypt.ts'
 
 const PASSWORD = 'pa$$ wörd'
 const SECRET = 'S3cr3t$key#1'

@@ -9,7 +9,7 @@ import { serviceStatus } from '../../src/manager/control/services/services.ts'
 import { encodeNode } from '../../src/manager/render/render.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
-import { quickOrFull, quickTest } from '../support/soak.ts'
+import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 function counts(values: Iterable<string>): Readonly<Record<string, number>> {
@@ -779,7 +779,7 @@ quickTest('a global job runs once on every node, including one that joins later'
   await cluster.stop()
 })
 
-quickTest('five hundred short-lived tasks on a /24 reuse an address as late as possible', async (t) => {
+soakTest('five hundred short-lived tasks on a /24 reuse an address as late as possible', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 3 })
   const subnets = [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1', ipRange: '' }]
   await cluster.write([{ kind: 'create', object: aNetwork('net1', { allocated: { vni: 4096, subnets } }) }])

@@ -89,7 +89,8 @@ export async function realProxy(
   const start = join(PROXY_FOLDER, PROXY_START_FILE)
   writeFileSync(start, JSON.stringify(START_CONFIG))
   const caddy = spawn(program, ['run', '--config', start], {
-    env: { HOME: '/run', ...env },
+    // The runner sets GOGC, which saves processor time.
+    env: { HOME: '/run', GOGC: process.env.GOGC, ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   let log = ''

@@ -3,14 +3,13 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
-import { Encrypter } from 'age-encryption'
 import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
 import { tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
-import { IDENTITY_FILE, type StateKeys } from '../../../src/api/backups/state-keys.ts'
+import { IDENTITY_FILE, newStateKeys } from '../../../src/api/backups/state-keys.ts'
 import { packBackup } from '../../../src/api/kinds/backup-archive.ts'
 import type { Repository } from '../../../src/api/objects.ts'
 import { run } from '../../../src/cli/run.ts'
-import { newAgeKey, sealInSlices, toAgeText } from '../../../src/lib/crypto/age-file.ts'
+import { sealInSlices } from '../../../src/lib/crypto/age-file.ts'
 import { formatTime, SystemClock } from '../../../src/lib/time/clock.ts'
 import type { StateSnapshot } from '../../../src/manager/backups/last-states.ts'
 import { resticFailure } from '../../../src/worker/backups/restic-failure.ts'
@@ -18,11 +17,12 @@ import { indexedArchive } from '../../support/image-archives.ts'
 import type { Teardown } from '../../support/listen.ts'
 import { aCluster, aRepository } from '../../support/objects.ts'
 import { serveApi } from '../../support/served-api.ts'
+import '../../support/quick-scrypt.ts'
 
 /** It must not be taken for a private key. */
 export const PASSWORD = 'AGE-SECRET-KEY-1 is how this password begins'
 const clock = new SystemClock()
-const keys = await quickKeys()
+const keys = await newStateKeys(PASSWORD)
 const image = indexedArchive('app:1', [{ architecture: 'amd64', layers: ['other content'] }])
 
 /** An image that only a worker had. Its snapshot has other content than the fingerprint says. */
@@ -105,13 +105,4 @@ export async function sealedState(
 /** The fields of a cluster that was itself recovered. */
 export function recoveredAs(writer: string): Partial<Repository> {
   return { recovery: { at: '', stateTakenAt: '', isRehearsal: false, writer, ancestors: [], images: [], notices: [] } }
-}
-
-/** Like `newStateKeys`, whose scrypt would cost every recovery a second or two. */
-async function quickKeys(): Promise<StateKeys> {
-  const { identity, recipient } = await newAgeKey()
-  const encrypter = new Encrypter()
-  encrypter.setPassphrase(PASSWORD)
-  encrypter.setScryptWorkFactor(2)
-  return { recipient, sealedIdentity: toAgeText(await encrypter.encrypt(`${identity}\n`)) }
 }
