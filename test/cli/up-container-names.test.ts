@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { projectReference } from '../../src/daemon/api/view/project-names.ts'
+import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { project } from './up-project.ts'
@@ -72,8 +73,24 @@ t.test('aliases or Compose’s container tell the name, and up stores the others
   t.match((await up()).stdout, 'container_name of myshop_vpn: pipe -> (none)')
   t.strictSame([...meant('once pipe'), projectReference(store, 'tunnel', stopped)], ['seed', undefined, undefined])
   write({ 'compose.yaml': file.replace('once', 'tunnel') })
-  t.match((await up()).stderr, 'myshop_vpn and myshop_seed have the same container_name tunnel')
+  t.match((await up()).stderr, 'myshop_seed and myshop_vpn have the same container_name tunnel')
   t.strictSame(versions(), before, 'a name makes no release, replaces no task and runs no job')
+})
+
+t.test('a name belongs to the service that has taken it, also after a restore from a backup', async (t) => {
+  const { up, run, write, store } = await project(t, { 'compose.yaml': FILE })
+  await up()
+  const { identity, recipient } = await newAgeKey()
+  const idle = '  idle: {image: a, container_name: redis, profiles: [rare]}\n'
+  write({ key: identity, 'compose.yaml': FILE.replace('db:', 'rows:') + idle })
+  await run('swarm', 'backup', '-o', 'swarm.age', '--recipient', recipient)
+  t.notMatch((await up('--profile', 'rare', 'web')).stderr, 'same container_name', 'neither service is deployed')
+  await up()
+  const meant = () => ['shop-db', 'tunnel'].map((name) => projectReference(store, name))
+  t.strictSame(meant(), ['myshop_rows', 'myshop_vpn'])
+  await run('service', 'rm', 'myshop_db', 'myshop_vpn')
+  await run('stack', 'restore', '--from', 'swarm.age', '-i', 'key', 'myshop')
+  t.strictSame(meant(), ['myshop_rows', 'myshop_vpn'])
 })
 
 t.test('aliases that have changed since the last up come before the stored name', async (t) => {

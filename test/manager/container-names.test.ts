@@ -2,11 +2,11 @@
 
 import t from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
-import { currentNames } from '../../src/api/projects/stored-names.ts'
 import type { DeployRequest } from '../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { migratedSince } from '../../src/manager/backups/migrated-since.ts'
+import { currentNames } from '../../src/manager/releases/current-names.ts'
 import { deployerApi, serviceOf } from '../support/deployer-api.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 
@@ -16,7 +16,7 @@ function named(specs: readonly ServiceSpec[], ...names: readonly string[]): Pick
 }
 
 const both = (image: string) => [shopService('a', image), shopService('b', 'ok')]
-const namesIn = ({ cluster }: ReleasedStack) => currentNames(cluster.store.releasesOf('shop'))?.map(({ name }) => name)
+const namesIn = ({ cluster }: ReleasedStack) => currentNames(cluster.store, 'shop')?.map(({ name }) => name)
 
 t.test('first names make no release, and outlast an older client, a scale and a rollback', async (t) => {
   const shop = await ReleasedStack.start(t)
@@ -37,6 +37,7 @@ t.test('a rollback undoes the names of the releases that it undoes, and no other
   await shop.deploy([], named(both('ok:v1'), 'test', 'live'))
   await shop.submit([], named(both('ok:v1'), 'live', 'test'))
   await shop.submit([], { ...named(both('broken'), 'test', 'live'), RollbackOnFailure: true })
+  await shop.cluster.until(() => shop.images.a === 'broken', 'the update')
   t.same(namesIn(shop), ['test', 'live'])
   t.match(await shop.untilRelease(3), { cause: 'take-back' })
   t.same(namesIn(shop), ['live', 'test'])
@@ -44,6 +45,29 @@ t.test('a rollback undoes the names of the releases that it undoes, and no other
   t.same(namesIn(shop), ['test', ''], 'a service takes the name from one that is not deployed')
   await shop.rollBack()
   t.same(namesIn(shop), ['live', 'test'])
+})
+
+t.test('a name stays with its definition when a step fails or one service is rolled back', async (t) => {
+  const shop = await ReleasedStack.start(t)
+  const version = (image: string, over?: ServiceSpec) => [shopService('a', image, over)]
+  await shop.deploy([], named(version('ok:v1'), 'one'))
+  await shop.deploy(
+    [],
+    named(version('ok:v2', { Labels: { 'io.swarmctl.pre-start': '[{"image":"broken"}]' } }), 'step'),
+  )
+  await shop.cluster.scale(shop.service('a').id, 3)
+  t.same([shop.summary.at(1), namesIn(shop)], ['2 deploy failed', ['one']])
+  await shop.deploy([], named(version('broken', { UpdateConfig: { FailureAction: 'rollback' } }), 'broken'))
+  await shop.pass(60_000)
+  t.same([shop.images, namesIn(shop)], [{ a: 'ok:v1' }, ['one']])
+  const { number } = await shop.deploy([], named(version('ok:v2'), 'two'))
+  await shop.cluster.rollBack(shop.service('a').id)
+  t.same([(await shop.untilRelease(number + 1)).cause, namesIn(shop)], ['change', ['one']])
+  await shop.update('a', () => version('ok:v2')[0]!)
+  await shop.untilRelease(number + 2)
+  t.same(namesIn(shop), ['one'], 'an update keeps the name')
+  await shop.rollBack({ Number: number })
+  t.same(namesIn(shop), ['two'], 'a rollback restores a name that is the only difference')
 })
 
 t.test('names join the release that is under way', async (t) => {
@@ -75,5 +99,5 @@ t.test('a deployer names a service that only an admin may change, within the lim
   const deploy = (name: string) => ci.ask('POST', '/swarmd/stacks/shop/releases', { body: named(specs, name) })
   t.match((await deploy('tunnel')).json, { Outcome: 'unchanged' })
   t.match(await deploy('x'.repeat(256)), { status: 400, message: /container_name: 256, 255 at most/ })
-  t.strictSame(currentNames(cluster.store.releasesOf('shop')), [{ service: 'shop_vpn', name: 'tunnel' }])
+  t.strictSame(currentNames(cluster.store, 'shop'), [{ service: 'shop_vpn', name: 'tunnel' }])
 })

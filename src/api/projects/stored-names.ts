@@ -10,11 +10,6 @@ import { isRunService } from './run-service.ts'
 
 export type Names = readonly ContainerName[] | undefined
 
-/** @param history a stack's releases, oldest first */
-export function currentNames(history: readonly Release[]): Names {
-  return history.at(-1)?.containerNames
-}
-
 export function nameIn(names: Names, service: string | undefined): string | undefined {
   return names?.find((one) => one.service === service)?.name
 }
@@ -30,12 +25,12 @@ export function deployedNames(
   return withNames(names, given)
 }
 
-/** After a rollback of these services to `target`. Where it has no name, as a release of an older version, the service keeps its own. */
-export function restoredNames(names: Names, { containerNames = [] }: Release, services: readonly string[]): Names {
+/** Gives these services their `earlier` names. A service keeps its own where that is unknown, as in a release of an older version. */
+export function restoredNames(names: Names, earlier: Names, services: Iterable<string>): Names {
   const restored = new Set(services)
   return withNames(
     names,
-    containerNames.filter(({ service }) => restored.has(service)),
+    (earlier ?? []).filter(({ service }) => restored.has(service)),
   )
 }
 

@@ -62,7 +62,7 @@ export function startAutomaticRollback(
       ...moved.map((service): ReleaseStep => ({ service, action: 'keep', state: 'applied' })),
     ],
     contents,
-    containerNames: restoredNames(failed.containerNames, base, [...revisions.keys()]),
+    containerNames: restoredNames(failed.containerNames, base.containerNames, revisions.keys()),
   }
   return {
     transactions: [nextTransaction(view, draft, context, failed)],

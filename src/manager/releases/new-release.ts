@@ -1,7 +1,7 @@
 // Builds the transactions that add a release to the history of its stack.
 
 import type { Release, Revision } from '../../api/objects.ts'
-import { currentNames, type Names } from '../../api/projects/stored-names.ts'
+import type { Names } from '../../api/projects/stored-names.ts'
 import type { ReleaseRecord, RevisionRecord } from '../../api/releases/records.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -11,6 +11,7 @@ import type { ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { currentNames } from './current-names.ts'
 
 export type Content = Pick<RevisionRecord, 'spec' | 'registryAuth'>
 
@@ -25,7 +26,7 @@ export interface Draft
   readonly id: string
   /** The spec and registry login of each service of the stack. */
   readonly contents: readonly Content[]
-  /** By default, those of the release before. */
+  /** By default, those that the services have now. */
   readonly containerNames?: Names
 }
 
@@ -51,7 +52,7 @@ export function nextTransaction(
   const time = formatTime(context.nowMs)
   const meta = { version: 0, createdAt: time, updatedAt: time }
   const history = view.releasesOf(draft.stack)
-  const { id, contents, containerNames = currentNames(history), ...fields } = draft
+  const { id, contents, containerNames = currentNames(view, draft.stack), ...fields } = draft
   const services = new Set(contents.map(({ spec }) => spec.Name))
   const usable = groupBy(usableRevisions(view, draft.stack, context.nowMs), ({ spec }) => spec.Name ?? '')
   const creations: (readonly Change[])[] = []

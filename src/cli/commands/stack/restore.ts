@@ -5,6 +5,7 @@ import type { JobJson } from '../../../api/cron/json.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { ObjectsByKind } from '../../../api/objects.ts'
+import { type Names, nameIn } from '../../../api/projects/stored-names.ts'
 import type { ReleasedService } from '../../../api/releases/json.ts'
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { NetworkSpec, ServiceSpec } from '../../../api/spec.ts'
@@ -30,6 +31,7 @@ interface StackBackup {
   readonly stack: string
   readonly objects: readonly Of<Exclude<Kind, 'service'>>[]
   readonly services: readonly Of<'service'>[]
+  readonly containerNames: Names
   readonly isMissing: (object: Of<Kind>) => boolean
 }
 
@@ -61,7 +63,9 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
     service: await namesOf(client, '/services'),
   }
   const isMissing = ({ kind, spec }: Of<Kind>): boolean => !there[kind].includes(spec.Name ?? '')
-  const backup: StackBackup = { stack, objects: [...networks, ...payloads], services, isMissing }
+  const releases = objects.flatMap((one) => (one.kind === 'release' && one.stack === stack ? [one] : []))
+  const containerNames = releases.toSorted((a, b) => a.number - b.number).at(-1)?.containerNames
+  const backup: StackBackup = { stack, objects: [...networks, ...payloads], services, containerNames, isMissing }
   const asRelease = services.some(isMissing) && (await canRestoreAsRelease(client, backup))
   await (asRelease ? restoreAsRelease : restoreOneByOne)(context, client, backup)
 }
@@ -142,7 +146,7 @@ function announce({ stdout }: Context, { isMissing }: StackBackup, object: Of<Ki
  */
 async function missingServices(
   client: ApiClient,
-  { objects, services, isMissing }: StackBackup,
+  { objects, services, containerNames, isMissing }: StackBackup,
 ): Promise<readonly ReleasedService[]> {
   const names = new Map(objects.map(({ id, spec }) => [id, spec.Name ?? '']))
   const ids = new Map<string, string>()
@@ -151,10 +155,14 @@ async function missingServices(
       ids.set(`${path} ${Spec.Name}`, ID)
   }
   const idOf: IdOf = (path, id = '') => (names.has(id) ? (ids.get(`${path} ${names.get(id)}`) ?? '') : id)
-  return services.filter(isMissing).map(({ spec, registryAuth }) => ({
-    Spec: withNewIds(spec, names, idOf),
-    ...(registryAuth !== '' && { RegistryAuth: registryAuth }),
-  }))
+  return services.filter(isMissing).map(({ spec, registryAuth }) => {
+    const ContainerName = nameIn(containerNames, spec.Name)
+    return {
+      Spec: withNewIds(spec, names, idOf),
+      ...(registryAuth !== '' && { RegistryAuth: registryAuth }),
+      ...(ContainerName !== undefined && { ContainerName }),
+    }
+  })
 }
 
 async function namesOf(client: ApiClient, path: string): Promise<readonly string[]> {

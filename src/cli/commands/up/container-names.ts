@@ -39,12 +39,12 @@ export function withContainerNames(desired: DesiredStack, names: ContainerNames)
 }
 
 /** Compose refuses such a file. Older versions deployed it, so it is only a warning. */
-export function sameNameWarnings(names: ContainerNames): readonly string[] {
-  return [...groupBy([...names], ([, name]) => name)]
-    .filter(([, owners]) => owners.length > 1)
+export function sameNameWarnings({ services }: DesiredStack): readonly string[] {
+  return [...groupBy(services, ({ ContainerName = '' }) => ContainerName)]
+    .filter(([name, owners]) => name !== '' && owners.length > 1)
     .map(
       ([name, owners]) =>
-        `${owners.map(([service]) => service).join(' and ')} have the same container_name ${printable(name)}, so \`docker exec\` refuses that name`,
+        `${owners.map(({ Spec }) => Spec.Name).join(' and ')} have the same container_name ${printable(name)}, so \`docker exec\` refuses that name`,
     )
 }
 

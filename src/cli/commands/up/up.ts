@@ -133,7 +133,7 @@ async function deploy(
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
-    ...sameNameWarnings(planned.containerNames),
+    ...sameNameWarnings(prepared.desired),
     ...siblingWarnings(prepared.desired, current),
     ...vpnWarnings(prepared.desired, prepared.plan),
     ...socketWarnings(wanted, nodes.length, home),

@@ -5,14 +5,20 @@ import type { Service } from '../../../api/objects.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
 import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/projects/container-names.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
-import { currentNames, nameIn } from '../../../api/projects/stored-names.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
+import { currentName } from '../../../manager/releases/current-names.ts'
 import type { StoreView } from '../../../manager/store/types.ts'
 
 const NAMED_SERVICES = 8
+
+interface Match {
+  readonly reference: string
+  readonly stack: string
+  readonly isStored: boolean
+}
 
 /**
  * @param view has only the stacks that the caller may see
@@ -21,19 +27,33 @@ const NAMED_SERVICES = 8
  * @throws {CodedError} AMBIGUOUS
  */
 export function projectReference(view: StoreView, name: string, stopped: readonly Labels[] = []): string | undefined {
-  const found = view
+  const matches = view
     .list('service')
     .filter((service) => !standInOf(service) && !isRunService(service.spec))
-    .flatMap((service) => referenceIn(view, service, name, stopped) ?? [])
+    .flatMap((service): readonly Match[] => {
+      const { stack } = stackAndKey(service.spec)
+      const stored = currentName(view, view.releasesOf(stack), service)
+      const reference = referenceIn(view, service, stored, name, stopped)
+      return reference === undefined ? [] : [{ reference, stack, isStored: stored === name }]
+    })
+  // A service whose name another one has taken keeps its alias until it is deployed again.
+  const found = matches
+    .filter(({ stack, isStored }) => isStored || !matches.some((one) => one.isStored && one.stack === stack))
+    .map(({ reference }) => reference)
   if (found.length <= 1) return found[0]
   const choices = someOf(found.toSorted(), NAMED_SERVICES)
   throw new CodedError('AMBIGUOUS', `more than one service has the container name ${name}: choose one of ${choices}`)
 }
 
-function referenceIn(view: StoreView, { spec }: Service, name: string, stopped: readonly Labels[]): string | undefined {
+function referenceIn(
+  view: StoreView,
+  { spec }: Service,
+  stored: string | undefined,
+  name: string,
+  stopped: readonly Labels[],
+): string | undefined {
   const { Name = '', Mode } = spec
   const { stack, key } = stackAndKey(spec)
-  const stored = nameIn(currentNames(view.releasesOf(stack)), Name)
   if (stored === undefined && !isOfProject(spec)) return undefined
   const isKey = (text: string | undefined): boolean => text !== undefined && validKey(stack, text) === key
   const isOwn = (id: string): boolean => view.get('network', id)?.spec.Labels?.[STACK_LABEL] === stack

@@ -3,7 +3,7 @@
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
 import type { Release, Service } from '../../../api/objects.ts'
-import { currentNames, deployedNames, renamings } from '../../../api/projects/stored-names.ts'
+import { deployedNames, renamings } from '../../../api/projects/stored-names.ts'
 import type { Rights } from '../../../api/rbac/rights.ts'
 import type { ReleaseStep } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -14,6 +14,7 @@ import { groupBy } from '../../../lib/collections/group-by.ts'
 import { isScheduled } from '../../cron/schedule-of.ts'
 import { wantedObjects } from '../../rbac/authorize-plan.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
+import { currentNames } from '../../releases/current-names.ts'
 import { HandOver } from '../../releases/hand-over.ts'
 import { releasedServices } from '../../releases/history.ts'
 import { obstaclesOf } from '../../releases/obstacles.ts'
@@ -73,7 +74,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
   const ordered = hasFeature(view.cluster(), 'safeUpdates')
     ? inRemovalOrder(view, Actions, [...specs.values()])
     : Actions
-  const names = currentNames(view.releasesOf(stack))
+  const names = currentNames(view, stack)?.filter(({ service }) => services.has(service))
   const Renamings = renamings(names, deployedNames(names, wanted.Services))
   return {
     ...plan,

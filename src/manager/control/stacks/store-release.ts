@@ -5,7 +5,7 @@ import { userName } from '../../../api/cluster/audit.ts'
 import { hasFeature, LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
-import { currentNames, deployedNames, renamed, restoredNames } from '../../../api/projects/stored-names.ts'
+import { deployedNames, renamed, renamings, restoredNames } from '../../../api/projects/stored-names.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
@@ -17,6 +17,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import type { Asker } from '../../rbac/authorize-change.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { cleanUpOf, isWaiting, nextRemovals } from '../../releases/clean-up.ts'
+import { currentNames } from '../../releases/current-names.ts'
 import { lastingRevisions, lastingServices, releasedServices } from '../../releases/history.ts'
 import { type Content, type Draft, nextTransaction } from '../../releases/new-release.ts'
 import { outsideChanges, recordOf } from '../../releases/outside-changes.ts'
@@ -84,7 +85,10 @@ export async function deployRelease(
     const stepped = new Set(steps.map(({ service }) => service))
     const others = [...lastingServices(now, stack)].flatMap(([name, service]) => (stepped.has(name) ? [] : [service]))
     checkCount('services in a release', LIMITS.releaseServices, steps.length + others.length)
-    const containerNames = deployedNames(currentNames(now.releasesOf(stack)), naming)
+    const before = currentNames(now, stack)
+    // A service from a backup takes no name from one that exists.
+    const unchanged = request.Restore ? lastingServices(now, stack).keys() : []
+    const containerNames = restoredNames(deployedNames(before, naming), before, unchanged)
     const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp), containerNames }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
@@ -119,7 +123,10 @@ export async function rollBackRelease(
     requireRestorable(wholeView(now), target)
     const steps = restoringSteps(now, stack, lastingRevisions(now, target))
     const newest = history.at(-1)!
-    if (newest.state === 'live' && steps.every(({ action }) => action === 'keep'))
+    const before = currentNames(now, stack)
+    const containerNames = restoredNames(before, target.containerNames, lastingRevisions(now, target).keys())
+    const keepsNames = renamings(before, containerNames).length === 0
+    if (newest.state === 'live' && keepsNames && steps.every(({ action }) => action === 'keep'))
       return { outcome: 'unchanged', release: newest }
     const contents = [...lastingRevisions(now, target).values()]
     const specs = contents.map(({ spec }) => spec)
@@ -131,7 +138,7 @@ export async function rollBackRelease(
       asker: { caller, rights },
       steps,
       contents,
-      containerNames: restoredNames(newest.containerNames, target, [...lastingRevisions(now, target).keys()]),
+      containerNames,
       ...optionsOf(request),
     }
   })
