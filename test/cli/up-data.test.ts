@@ -4,6 +4,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { Labels } from '../../src/api/spec.ts'
+import { engineVolumes, type ListedVolume } from '../../src/cli/commands/up/engine-volumes.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aNode } from '../support/objects.ts'
 import { project } from './up-project.ts'
@@ -306,4 +307,19 @@ t.test('other programs that share data with a leftover service only get a warnin
     const { upWith } = await deployed(t, file)
     t.match(await upWith(file.replace('db: {', renamed)), { exitCode: 0, stderr: /Two writers/ })
   }
+})
+
+t.test("a volume of this machine is a node's only if its name, time and labels are the same", async (t) => {
+  const rows = { Name: 'shop_rows', CreatedAt: '2026-01-01T10:00:00Z', Driver: 'local' }
+  const ofCompose = { 'com.docker.compose.project': 'shop', 'com.docker.compose.volume': 'rows' }
+  const places = (ofNode: ListedVolume, own: ListedVolume) => {
+    const shown = { ...ofNode, Name: `n2/${ofNode.Name}`, Labels: { 'io.swarmctl.node': 'n2', ...ofNode.Labels } }
+    return engineVolumes([shown], [own]).map(({ node, name }) => `${node}/${name}`)
+  }
+  const [once, twice] = [['n2/shop_rows'], ['n2/shop_rows', '/shop_rows']]
+  t.strictSame(places({ ...rows, Labels: ofCompose }, { ...rows, Labels: ofCompose }), once)
+  t.strictSame(places(rows, { ...rows, Labels: null }), once)
+  t.strictSame(places(rows, { ...rows, CreatedAt: '2026-01-01T10:00:01Z' }), twice)
+  const ofCluster = { 'com.docker.stack.namespace': 'shop' }
+  t.strictSame(places({ ...rows, Labels: ofCluster }, { ...rows, Labels: ofCompose }), twice)
 })

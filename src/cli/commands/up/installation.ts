@@ -12,6 +12,7 @@ import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { anyOf } from '../../line/flags.ts'
+import { type EngineVolume, engineVolumes, type ListedVolume } from './engine-volumes.ts'
 import type { FoundProject } from './find-project.ts'
 import { localEngine } from './local-engine.ts'
 
@@ -35,13 +36,6 @@ export interface ComposeContainer {
   readonly image: string
   readonly imageId: string
   readonly mounts: readonly { readonly Name?: string; readonly Source: string; readonly Destination: string }[]
-}
-
-export interface EngineVolume {
-  readonly name: string
-  /** as in ComposeContainer */
-  readonly node: string
-  readonly hasOptions: boolean
 }
 
 export interface Installation {
@@ -76,14 +70,6 @@ interface Inspected {
   readonly Mounts: ComposeContainer['mounts'] | null
 }
 
-interface ListedVolume {
-  readonly Name: string
-  readonly CreatedAt?: string
-  readonly Driver: string
-  readonly Labels?: Labels | null
-  readonly Options?: Labels | null
-}
-
 const LABEL = 'com.docker.compose'
 const NAMED_NODES = 3
 const DEFAULT_RETRIES = 3
@@ -99,24 +85,15 @@ export async function readInstallation(context: Context, stack: string, isStarti
     client.answer('GET', '/volumes', { headers: CLUSTER_VIEW }).catch(ignoreDaemonError),
     localEngine(context),
   ])
-  const ofNodes = volumesIn(answer?.body)
-  const identity = ({ Name, CreatedAt }: ListedVolume): string => `${withoutNode(Name)} ${CreatedAt}`
-  const known = new Set(ofNodes.map(identity))
   const own = volumesIn(await local?.text('GET', '/volumes').catch(ignoreDaemonError))
   const areReady = nodes.length > 0 && nodes.every(({ Status }) => Status?.State === 'ready')
   return {
     containers: [...onNodes, ...(local ? await containersOf(local, stack, true, onNodes) : [])],
-    volumes: [...ofNodes, ...own.filter((one) => !known.has(identity(one)))].map((one) => ({
-      name: withoutNode(one.Name),
-      node: one.Labels?.[NODE_LABEL] ?? '',
-      hasOptions: one.Driver !== 'local' || Object.keys(one.Options ?? {}).length > 0,
-    })),
+    volumes: engineVolumes(volumesIn(answer?.body), own),
     isComplete: answer !== undefined && !answer.headers[MISSING_HEADER] && areReady,
     local,
   }
 }
-
-const withoutNode = (name: string): string => name.slice(name.indexOf('/') + 1)
 
 function volumesIn(body = '{}'): readonly ListedVolume[] {
   return (JSON.parse(body) as { readonly Volumes?: readonly ListedVolume[] | null }).Volumes ?? []

@@ -9,7 +9,8 @@ import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-n
 import { parseTime } from '../../../lib/time/clock.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { DataChange } from './data-switches.ts'
-import type { ComposeContainer, EngineVolume, Installation } from './installation.ts'
+import type { EngineVolume } from './engine-volumes.ts'
+import type { ComposeContainer, Installation } from './installation.ts'
 
 /** A volume of Compose that is not the cluster's volume itself. */
 export interface Original extends EngineVolume {
