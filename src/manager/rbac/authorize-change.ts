@@ -8,6 +8,7 @@ import type { Config, Network, Release, Revision, Secret, Service, StoreObject }
 import { renamed } from '../../api/projects/stored-names.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
+import { DEPLOYMENT, type Deployed, updateOf } from '../../api/revisions/update-of.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -23,7 +24,6 @@ import { uncoveredHostViolation } from './rules/route-rules.ts'
 import { serviceViolations } from './rules/service-rules.ts'
 import { OUTSIDE_STACKS, stackIn } from './rules/stack-names.ts'
 import { forbidden, isLocking, type Scope, scopeOf, type Violation, violationKey } from './rules/violation.ts'
-import { DEPLOYMENT, type Deployed, updateOf } from './update-of.ts'
 
 export interface Asker {
   readonly caller: Caller

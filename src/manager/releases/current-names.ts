@@ -3,8 +3,9 @@
 
 import type { Release, Service } from '../../api/objects.ts'
 import { type Names, nameIn } from '../../api/projects/stored-names.ts'
+import { changeSince, differenceOf } from '../../api/revisions/difference.ts'
 import type { StoreView } from '../store/types.ts'
-import { changeSince, differenceOf, revisionsIn } from './history.ts'
+import { revisionsIn } from './history.ts'
 
 export function currentNames(view: StoreView, stack: string): Names {
   const history = view.releasesOf(stack)

@@ -4,20 +4,12 @@ import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { isRunService } from '../../api/projects/run-service.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
-import { isSameSpec, specsEqual } from '../../api/specs/spec-equality.ts'
+import { differenceOf } from '../../api/revisions/difference.ts'
+import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { isScoped } from '../rbac/scoped-view.ts'
-import { updateOf } from '../rbac/update-of.ts'
 import type { StoreView } from '../store/types.ts'
 
-/**
- * How a service differs from a revision. A forced restart (`service update --force`) counts as `none`, because a rollback must not restart
- * tasks to undo it.
- */
-export type Difference = 'none' | 'scale' | 'other'
-
 const REVISIONS = new WeakMap<readonly string[], ReadonlyMap<string, Revision>>()
-const DIFFERENCES = new WeakMap<Revision, { readonly specVersion: number; readonly difference: Difference }>()
 
 /** The stack's services by name, except those that no release contains: the jobs that stand in for a replica, and the HTTP proxy. */
 export function releasedServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
@@ -76,29 +68,9 @@ export function revisionsIn(
   return revisions
 }
 
-/** The result is cached, because the leader compares every service of a stack whenever one changes. */
-export function differenceOf(service: Service, revision: Revision): Difference {
-  const known = DIFFERENCES.get(revision)
-  if (known?.specVersion === service.specVersion) return known.difference
-  const found = difference(service, revision.spec)
-  DIFFERENCES.set(revision, { specVersion: service.specVersion, difference: found })
-  return found
-}
-
 /** Whether the updater has automatically rolled back the service's last update. Unlike a user's rollback, that leaves no `previousSpec`. */
 export function hasRolledBackItself({ updateStatus, previousSpec }: Service): boolean {
   return previousSpec === undefined && updateStatus?.State?.startsWith('rollback') === true
-}
-
-/** How a user has changed a service since the release was requested, before the release has written that service. */
-export function changeSince({ baseIndex }: Release, service: Service): Difference {
-  const { specVersion, previousSpec } = service
-  return specVersion > baseIndex && previousSpec ? difference(service, previousSpec) : 'none'
-}
-
-function difference(service: Service, spec: ServiceSpec): Difference {
-  if (updateOf(service, { spec }).kind !== 'scale or restart') return 'other'
-  return specsEqual(service.spec.Mode, spec.Mode) ? 'none' : 'scale'
 }
 
 export function lastGood(history: readonly Release[]): Release | undefined {

@@ -3,17 +3,11 @@
 import { LIMITS } from '../../api/limits.ts'
 import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { type Difference, differenceOf } from '../../api/revisions/difference.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import {
-  type Difference,
-  differenceOf,
-  hasRolledBackItself,
-  hasYetToCreate,
-  lastingRevisions,
-  lastingServices,
-} from './history.ts'
+import { hasRolledBackItself, hasYetToCreate, lastingRevisions, lastingServices } from './history.ts'
 import type { Draft } from './new-release.ts'
 
 /** The kind of change for each changed service, by service name. */

@@ -2,9 +2,10 @@
 // not be recorded as a good release, even if its services run well: rollbacks would restore a mix of versions that nobody intended.
 
 import type { Release } from '../../api/objects.ts'
+import { differenceOf } from '../../api/revisions/difference.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
-import { differenceOf, hasYetToCreate, lastGood, releasedServices, revisionsIn } from './history.ts'
+import { hasYetToCreate, lastGood, releasedServices, revisionsIn } from './history.ts'
 
 const MAX_NAMED = 3
 

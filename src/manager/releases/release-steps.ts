@@ -3,6 +3,7 @@
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
+import { differenceOf } from '../../api/revisions/difference.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
@@ -15,7 +16,7 @@ import { isJob } from '../tasks/service-settings.ts'
 import { isLive, isRunning } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { endedTasks } from './ended-tasks.ts'
-import { differenceOf, hasRolledBackItself, lastingServices, releasedServices, revisionsIn } from './history.ts'
+import { hasRolledBackItself, lastingServices, releasedServices, revisionsIn } from './history.ts'
 
 const STAYS_ENDED = 'a task has ended, and neither its restart policy nor a rollback starts it again'
 

@@ -5,6 +5,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
+import { changeSince, differenceOf } from '../../api/revisions/difference.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
@@ -35,7 +36,7 @@ import { loginAfterRollback } from '../tasks/next-login.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { withoutStop } from '../tasks/stopped-service.ts'
 import { endedTasks, startAgain } from './ended-tasks.ts'
-import { changeSince, differenceOf, revisionsIn } from './history.ts'
+import { revisionsIn } from './history.ts'
 
 /** The most tasks that are marked for removal together with their service. More would not fit into the transaction. */
 const MAX_WITHDRAWN = 100

@@ -5,9 +5,9 @@ import { PRE_START_LABEL, type PreStartStep, releaseSteps } from '../../api/hook
 import { stepContainer } from '../../api/hooks/step-container.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
+import { updateOf } from '../../api/revisions/update-of.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
-import { updateOf } from '../rbac/update-of.ts'
 import { replicas } from '../tasks/service-settings.ts'
 
 /**

@@ -1,9 +1,9 @@
 // Decides to which release `stack rollback` returns.
 
 import type { Release } from '../../../api/objects.ts'
+import { isSameVersion } from '../../../api/revisions/update-of.ts'
 import { specsEqual } from '../../../api/specs/spec-equality.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { isSameVersion } from '../../rbac/update-of.ts'
 import { isInPlace, lastingRevisions, withoutRunReleases } from '../../releases/history.ts'
 import type { StoreView } from '../../store/types.ts'
 

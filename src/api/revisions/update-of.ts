@@ -1,12 +1,12 @@
 // Classifies an update: it only scales, restarts or rolls back a service, or it deploys something new.
 
-import { decodeLogin } from '../../api/images/registry-login.ts'
-import type { Service } from '../../api/objects.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
-import { diffSpecs } from '../../api/specs/spec-diff.ts'
-import { isSameSpec, specsEqual } from '../../api/specs/spec-equality.ts'
-import { serviceSpecWithDefaults } from '../../api/validation/defaults.ts'
-import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
+import { decodeLogin } from '../images/registry-login.ts'
+import type { Service } from '../objects.ts'
+import type { ServiceSpec } from '../spec.ts'
+import { diffSpecs } from '../specs/spec-diff.ts'
+import { isSameSpec, specsEqual } from '../specs/spec-equality.ts'
+import { serviceSpecWithDefaults } from '../validation/defaults.ts'
+import { registryOfImage, repositoryOfImage } from '../validation/image-reference.ts'
 
 /** The parts of a service that an update can change. If `registryAuth` is absent, the stored registry login stays. */
 export type Deployed = Pick<Service, 'spec'> & Partial<Pick<Service, 'registryAuth'>>
