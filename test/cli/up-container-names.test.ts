@@ -93,6 +93,21 @@ t.test('a name belongs to the service that has taken it, also after a restore fr
   t.strictSame(meant(), ['myshop_rows', 'myshop_vpn'])
 })
 
+t.test('a restore brings the name of the definition that ran, and not that of the newest release', async (t) => {
+  const { up, run, write, store } = await project(t, { 'compose.yaml': FILE })
+  await up()
+  const { identity, recipient } = await newAgeKey()
+  write({ key: identity, 'compose.yaml': FILE.replace('a, container_name: tunnel', 'b, container_name: pipe') })
+  await up()
+  await run('service', 'rollback', '-d', 'myshop_vpn')
+  const meant = () => ['tunnel', 'pipe'].map((name) => projectReference(store, name))
+  t.strictSame(meant(), ['myshop_vpn', undefined])
+  await run('swarm', 'backup', '-o', 'swarm.age', '--recipient', recipient)
+  await run('service', 'rm', 'myshop_vpn')
+  await run('stack', 'restore', '--from', 'swarm.age', '-i', 'key', 'myshop')
+  t.strictSame(meant(), ['myshop_vpn', undefined])
+})
+
 t.test('aliases that have changed since the last up come before the stored name', async (t) => {
   const { up, store, cluster } = await project(t, { 'compose.yaml': FILE })
   await up()

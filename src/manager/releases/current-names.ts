@@ -1,9 +1,8 @@
-// The `container_name`s that a stack's services have now. A name belongs to a definition: a service that has not taken the newest release's
-// definition, or was rolled back from it, has the name of the release whose definition it runs.
+// The `container_name`s that a stack's services have now, according to the store.
 
 import type { Release, Service } from '../../api/objects.ts'
-import { type Names, nameIn } from '../../api/projects/stored-names.ts'
-import { changeSince, differenceOf } from '../../api/revisions/difference.ts'
+import { nameByHistory } from '../../api/projects/current-name.ts'
+import type { Names } from '../../api/projects/stored-names.ts'
 import type { StoreView } from '../store/types.ts'
 import { revisionsIn } from './history.ts'
 
@@ -17,15 +16,5 @@ export function currentNames(view: StoreView, stack: string): Names {
 
 /** @param history the releases of the service's stack, oldest first */
 export function currentName(view: StoreView, history: readonly Release[], service: Service): string | undefined {
-  const { Name = '' } = service.spec
-  const newest = history.at(-1)
-  const name = nameIn(newest?.containerNames, Name)
-  if (!newest || name === undefined) return undefined
-  // An update keeps the name, even if it happens to return to an earlier definition.
-  if (changeSince(newest, service) === 'other' && !service.updateStatus?.State?.startsWith('rollback')) return name
-  const own = history.findLast((release) => {
-    const revision = revisionsIn(view, release).get(Name)
-    return revision !== undefined && differenceOf(service, revision) !== 'other'
-  })
-  return nameIn(own?.containerNames, Name) ?? name
+  return nameByHistory(history, service, (release) => revisionsIn(view, release).get(service.spec.Name ?? ''))
 }

@@ -4,8 +4,8 @@
 import type { JobJson } from '../../../api/cron/json.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import type { ObjectsByKind } from '../../../api/objects.ts'
-import { type Names, nameIn } from '../../../api/projects/stored-names.ts'
+import type { ObjectsByKind, StoreObject } from '../../../api/objects.ts'
+import { nameByHistory } from '../../../api/projects/current-name.ts'
 import type { ReleasedService } from '../../../api/releases/json.ts'
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { NetworkSpec, ServiceSpec } from '../../../api/spec.ts'
@@ -31,7 +31,7 @@ interface StackBackup {
   readonly stack: string
   readonly objects: readonly Of<Exclude<Kind, 'service'>>[]
   readonly services: readonly Of<'service'>[]
-  readonly containerNames: Names
+  readonly containerName: (service: Of<'service'>) => string | undefined
   readonly isMissing: (object: Of<Kind>) => boolean
 }
 
@@ -63,11 +63,21 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
     service: await namesOf(client, '/services'),
   }
   const isMissing = ({ kind, spec }: Of<Kind>): boolean => !there[kind].includes(spec.Name ?? '')
-  const releases = objects.flatMap((one) => (one.kind === 'release' && one.stack === stack ? [one] : []))
-  const containerNames = releases.toSorted((a, b) => a.number - b.number).at(-1)?.containerNames
-  const backup: StackBackup = { stack, objects: [...networks, ...payloads], services, containerNames, isMissing }
+  const containerName = containerNamesIn(objects, stack)
+  const backup: StackBackup = { stack, objects: [...networks, ...payloads], services, containerName, isMissing }
   const asRelease = services.some(isMissing) && (await canRestoreAsRelease(client, backup))
   await (asRelease ? restoreAsRelease : restoreOneByOne)(context, client, backup)
+}
+
+function containerNamesIn(objects: readonly StoreObject[], stack: string): StackBackup['containerName'] {
+  const history = objects
+    .flatMap((one) => (one.kind === 'release' && one.stack === stack ? [one] : []))
+    .toSorted((a, b) => a.number - b.number)
+  const revisions = new Map(objects.flatMap((one) => (one.kind === 'revision' ? [[one.id, one] as const] : [])))
+  return (service) =>
+    nameByHistory(history, service, ({ revisionIds }) =>
+      revisionIds.map((id) => revisions.get(id)).find((one) => one?.spec.Name === service.spec.Name),
+    )
 }
 
 /** Whether the leader can restore the services as one release. Such a release does not run the services' migrations again. */
@@ -146,7 +156,7 @@ function announce({ stdout }: Context, { isMissing }: StackBackup, object: Of<Ki
  */
 async function missingServices(
   client: ApiClient,
-  { objects, services, containerNames, isMissing }: StackBackup,
+  { objects, services, containerName, isMissing }: StackBackup,
 ): Promise<readonly ReleasedService[]> {
   const names = new Map(objects.map(({ id, spec }) => [id, spec.Name ?? '']))
   const ids = new Map<string, string>()
@@ -155,8 +165,9 @@ async function missingServices(
       ids.set(`${path} ${Spec.Name}`, ID)
   }
   const idOf: IdOf = (path, id = '') => (names.has(id) ? (ids.get(`${path} ${names.get(id)}`) ?? '') : id)
-  return services.filter(isMissing).map(({ spec, registryAuth }) => {
-    const ContainerName = nameIn(containerNames, spec.Name)
+  return services.filter(isMissing).map((service) => {
+    const { spec, registryAuth } = service
+    const ContainerName = containerName(service)
     return {
       Spec: withNewIds(spec, names, idOf),
       ...(registryAuth !== '' && { RegistryAuth: registryAuth }),
