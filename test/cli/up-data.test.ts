@@ -4,7 +4,12 @@
 import { join } from 'node:path'
 import t from 'tap'
 import type { Labels } from '../../src/api/spec.ts'
-import { engineVolumes, type ListedVolume } from '../../src/cli/commands/up/engine-volumes.ts'
+import {
+  engineVolumes,
+  type ListedVolume,
+  type Listings,
+  lookalikeNodes,
+} from '../../src/cli/commands/up/engine-volumes.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aNode } from '../support/objects.ts'
 import { project } from './up-project.ts'
@@ -309,17 +314,23 @@ t.test('other programs that share data with a leftover service only get a warnin
   }
 })
 
-t.test("a volume of this machine is a node's only if its name, time and labels are the same", async (t) => {
+t.test("a volume of this machine is a node's only if its name, time, labels and machine are the same", async (t) => {
   const rows = { Name: 'shop_rows', CreatedAt: '2026-01-01T10:00:00Z', Driver: 'local' }
+  const at = (second: number) => ({ ...rows, CreatedAt: `2026-01-01T10:00:0${second}Z` })
   const ofCompose = { 'com.docker.compose.project': 'shop', 'com.docker.compose.volume': 'rows' }
-  const places = (ofNode: ListedVolume, own: ListedVolume) => {
+  const listings = (ofNode: ListedVolume, own: ListedVolume, before = own) => {
     const shown = { ...ofNode, Name: `n2/${ofNode.Name}`, Labels: { 'io.swarmctl.node': 'n2', ...ofNode.Labels } }
-    return engineVolumes([shown], [own]).map(({ node, name }) => `${node}/${name}`)
+    return { ownBefore: [before], ofNodes: [shown], own: [own] }
   }
+  const places = (all: Listings, otherMachines: readonly string[] = []) =>
+    engineVolumes(all, otherMachines).map(({ node, name }) => `${node}/${name}`)
   const [once, twice] = [['n2/shop_rows'], ['n2/shop_rows', '/shop_rows']]
-  t.strictSame(places({ ...rows, Labels: ofCompose }, { ...rows, Labels: ofCompose }), once)
-  t.strictSame(places(rows, { ...rows, Labels: null }), once)
-  t.strictSame(places(rows, { ...rows, CreatedAt: '2026-01-01T10:00:01Z' }), twice)
+  const alike = listings({ ...rows, Labels: ofCompose }, { ...rows, Labels: ofCompose })
+  t.strictSame([places(alike), lookalikeNodes(alike), places(alike, ['n2'])], [once, ['n2'], twice])
+  t.strictSame(places(listings(rows, { ...rows, Labels: null })), once)
+  t.strictSame([places(listings(at(0), at(1))), places(listings(at(1), at(0)))], [twice, twice])
+  t.strictSame(places(listings(at(1), at(2), at(0))), once, 'a container writes to it meanwhile')
   const ofCluster = { 'com.docker.stack.namespace': 'shop' }
-  t.strictSame(places({ ...rows, Labels: ofCluster }, { ...rows, Labels: ofCompose }), twice)
+  const unlike = listings({ ...rows, Labels: ofCluster }, { ...rows, Labels: ofCompose })
+  t.strictSame([places(unlike), lookalikeNodes(unlike)], [twice, []])
 })

@@ -12,7 +12,7 @@ import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { anyOf } from '../../line/flags.ts'
-import { type EngineVolume, engineVolumes, type ListedVolume } from './engine-volumes.ts'
+import { type EngineVolume, engineVolumes, type ListedVolume, lookalikeNodes } from './engine-volumes.ts'
 import type { FoundProject } from './find-project.ts'
 import { localEngine } from './local-engine.ts'
 
@@ -80,19 +80,40 @@ export async function readInstallation(context: Context, stack: string, isStarti
   const client = await context.client()
   const onNodes = await containersOf(client, stack, isStarting, [])
   if (!isStarting) return { ...UNREAD_INSTALLATION, containers: onNodes }
-  const [nodes, answer, local] = await Promise.all([
-    client.json<readonly NodeJson[]>('GET', '/nodes'),
-    client.answer('GET', '/volumes', { headers: CLUSTER_VIEW }).catch(ignoreDaemonError),
-    localEngine(context),
-  ])
-  const own = volumesIn(await local?.text('GET', '/volumes').catch(ignoreDaemonError))
+  const [nodes, local] = await Promise.all([client.json<readonly NodeJson[]>('GET', '/nodes'), localEngine(context)])
+  const ownVolumes = async (): Promise<readonly ListedVolume[]> =>
+    volumesIn(await local?.text('GET', '/volumes').catch(ignoreDaemonError))
+  const ownBefore = await ownVolumes()
+  const answer = await client.answer('GET', '/volumes', { headers: CLUSTER_VIEW }).catch(ignoreDaemonError)
+  const listings = { ownBefore, ofNodes: volumesIn(answer?.body), own: await ownVolumes() }
+  const others = local ? await otherMachines(client, local, lookalikeNodes(listings)) : []
   const areReady = nodes.length > 0 && nodes.every(({ Status }) => Status?.State === 'ready')
   return {
     containers: [...onNodes, ...(local ? await containersOf(local, stack, true, onNodes) : [])],
-    volumes: engineVolumes(volumesIn(answer?.body), own),
+    volumes: engineVolumes(listings, others),
     isComplete: answer !== undefined && !answer.headers[MISSING_HEADER] && areReady,
     local,
   }
+}
+
+/** Those of the `nodes` whose engine has another host name than this machine's. Cloned machines share the engine's id, so that tells less. */
+async function otherMachines(
+  client: ApiClient,
+  local: ApiClient,
+  nodes: readonly string[],
+): Promise<readonly string[]> {
+  type Info = { readonly Name?: string }
+  const own = nodes.length === 0 ? undefined : await local.json<Info>('GET', '/info').catch(ignoreDaemonError)
+  if (!own) return []
+  const others = nodes
+    .filter((node) => node !== own.Name)
+    .map(async (node): Promise<readonly string[]> => {
+      // The cluster may know the node by an earlier name.
+      const request = { headers: CLUSTER_VIEW, filters: { label: anyOf([`${NODE_LABEL}=${node}`]) } }
+      const info = await client.json<Info>('GET', '/info', request).catch(ignoreDaemonError)
+      return info?.Name === own.Name ? [] : [node]
+    })
+  return (await Promise.all(others)).flat()
 }
 
 function volumesIn(body = '{}'): readonly ListedVolume[] {
