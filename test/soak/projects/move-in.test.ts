@@ -87,6 +87,23 @@ t.test('volumes of an engine that is no node move only on request, and again aft
   t.match(await user.type('swarmctl compose up -d'), /is newer, add --take-volumes/)
 })
 
+t.test("a node's namesake with the same labels and time does not hide Compose's volume", OPTIONS, async (t) => {
+  const [earlier, user] = [installation(t, 'twin', n2), installation(t, 'twin', laptop)]
+  const both = [earlier, user]
+  for (const one of both)
+    one.write({ 'compose.yaml': `services: {db: {${BOX}, volumes: [rows:/a]}}\nvolumes: {rows: }` })
+  await earlier.type(`docker compose up -d; docker ${inDb('echo old > /a/rows')}; docker compose down`)
+  await user.type(`docker compose up -d; docker ${inDb('echo new > /a/rows')}; docker compose stop`)
+  // An engine reports the time at which the volume's folder, or the one above it, last changed.
+  const inspect = (field: string): string => `docker volume inspect -f '{{.${field}}}' twin_rows`
+  const touch = `data=$(${inspect('Mountpoint')}); touch $data $data/..; ${inspect('CreatedAt')}`
+  const areEqual = async (): Promise<boolean> =>
+    new Set(await Promise.all(both.map((one) => one.type(touch)))).size === 1
+  await cluster.waitFor('equal times', areEqual, WAIT_MS)
+  await user.type('swarmctl compose up -d --take-volumes')
+  t.equal(await user.type(`swarmctl ${inDb('cat /a/rows')}`), 'new')
+})
+
 t.test('a forgotten --take-volumes or -p is named, and can be made up for', OPTIONS, async (t) => {
   const user = installation(t, 'late', laptop)
   user.write({ 'compose.yaml': `services: {db: {${BOX}, volumes: [rows:/a]}}\nvolumes: {rows: }` })
