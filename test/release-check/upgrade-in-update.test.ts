@@ -37,6 +37,14 @@ async function newContainers(service: string, health: string): Promise<readonly 
   return (await n1.docker(['ps', '-q', ...filters], { to: 'engine' })).stdout.split('\n').filter(Boolean)
 }
 
+/**
+ * After parallel removals, Docker 20.10 may count an endpoint that is gone, and keeps its network until a restart. The first two releases
+ * start no task while an earlier cluster's network has the name `ingress`.
+ */
+async function restartIfIngressIsLeft(): Promise<void> {
+  if ((await n1.docker(['network', 'inspect', 'ingress'], { to: 'engine' })).code === 0) await n1.restartEngine()
+}
+
 for (const commit of RELEASES) {
   t.test(`an update goes on slot by slot from ${commit} to this build and back`, { timeout: 900_000 }, async (t) => {
     const released = { ...current, program: join(await releasedBuild(t, commit), 'swarmd.mjs') }
@@ -44,6 +52,7 @@ for (const commit of RELEASES) {
       await n1.restartSwarmd(current)
       await leaveAll(lab)
     })
+    await restartIfIngressIsLeft()
     await n1.restartSwarmd(released)
     const cluster = await Cluster.form(lab, 'swarmd', (host) => (host === n1 ? 'manager' : 'outside'))
     const swarmctl = (line: string, ...more: readonly string[]): Promise<string> =>
