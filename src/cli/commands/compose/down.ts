@@ -20,7 +20,6 @@ import { loadProject } from '../up/load-project.ts'
 import { volumePath } from '../volume/transfers.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { deployedServices } from './services.ts'
-import { noteTimeout } from './up.ts'
 
 /** A volume counts as in use until its last container is removed, shortly after the task has ended. */
 const FREE = { everyMs: 200, withinMs: 10_000 }
@@ -28,7 +27,6 @@ const VOLUMES_KEPT = 'interrupted: the remaining volumes are kept. To delete the
 
 export async function down(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   context.outliveSession()
-  noteTimeout(context, flags)
   if (names.length > 0) return await removeServices(context, flags, names)
   const isDoomed = flags.on('volumes') ? await doomedVolumes(context, flags) : undefined
   await removeProject(context, await projectName(context, flags))

@@ -2,7 +2,7 @@
 
 import type { Command } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { type Flag, Flags, listType, switchType, textType } from '../../line/flags.ts'
+import { type Flag, Flags, intType, listType, switchType, textType } from '../../line/flags.ts'
 import { projectFlags } from '../up/project-flags.ts'
 
 export const switchFlag = (name: string, help: string, short?: string): Flag => ({
@@ -19,6 +19,17 @@ export function accepted(...names: readonly string[]): readonly Flag[] {
     return { name, type: takesValue ? listType : switchType, help: '', isHidden: true, ...(short && { short }) }
   })
 }
+
+/** The same advice for each of these names. */
+export const each = (names: string, advice: string): Record<string, string> =>
+  Object.fromEntries(names.split(' ').map((name) => [name, advice]))
+
+export const SERVICES = { usage: '[OPTIONS] [SERVICE...]', operands: { min: 0, max: undefined } } as const
+
+export const indexFlag: Flag = { name: 'index', type: intType, help: 'Number of the replica' }
+export const buildFlag = switchFlag('build', 'Build the images, also those that exist')
+export const noDepsFlag = switchFlag('no-deps', 'Leave out the services that these depend on')
+export const pullFlag: Flag = { name: 'pull', type: textType, help: 'Ask the registry ("always", "missing", "never")' }
 
 /** The flags before the command. */
 export const composeFlags: readonly Flag[] = [

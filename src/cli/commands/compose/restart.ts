@@ -9,13 +9,15 @@ import { deployProject } from '../up/up.ts'
 import { upCommandText } from '../up/up-command.ts'
 import { withFlags } from './flags.ts'
 import { inCluster } from './in-cluster.ts'
+import { replaceTasks } from './replace-tasks.ts'
 import { deployedServices, type ProjectService } from './services.ts'
+import { stopSeconds } from './stop-seconds.ts'
 import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
-import { noteTimeout, replaceTasks, upFlags } from './up.ts'
+import { upFlags } from './up-flags.ts'
 
 /** Under Compose, a restarted container sees its edited files. So this deploys those edits, but no other change to the project. */
 export async function restart(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
-  noteTimeout(context, flags)
+  const seconds = stopSeconds(flags)
   const { stack, services: found } = await deployedServices(context, flags, names)
   const services = inCluster(context, found)
   const given = withFlags(upFlags(flags), { 'resolve-image': 'changed' })
@@ -37,7 +39,7 @@ export async function restart(context: Context, flags: Flags, names: readonly st
       `The services restart with the settings and files of their last up. To send changes, run \`${upCommandText(flags, [], [])}\`\n`,
     )
   if (planned) await warnOfEdits(context, planned, rest)
-  await replaceTasks(context, stack, sending ? await reread(context, flags, rest) : rest)
+  await replaceTasks(context, stack, sending ? await reread(context, flags, rest) : rest, seconds)
 }
 
 /** A release may have given the services new versions. */

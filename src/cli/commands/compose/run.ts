@@ -33,7 +33,7 @@ import { addedMounts, askedMounts } from './run-mounts.ts'
 import { deployedServices } from './services.ts'
 import { startDependencies } from './start.ts'
 import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
-import { upFlags } from './up.ts'
+import { upFlags } from './up-flags.ts'
 
 /** The settings that make a service get traffic, run something by itself, or count as a server. */
 const ACTIVE = /^(http|external$|publish|network\.|schedule|pre-start|depends-on|database)/

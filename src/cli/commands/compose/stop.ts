@@ -1,7 +1,6 @@
 // `swarmctl compose stop` and `kill`.
 
 import { isStandInName } from '../../../api/hooks/step-job.ts'
-import { MAX_STOP_SECONDS } from '../../../api/projects/stop-timeout.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { sleep } from '../../../lib/time/clock.ts'
@@ -18,6 +17,7 @@ import { inCluster } from './in-cluster.ts'
 import { outdatedFolderWarnings } from './outdated-folders.ts'
 import { deployedServices } from './services.ts'
 import { setRunning } from './set-running.ts'
+import { stopSeconds } from './stop-seconds.ts'
 
 const POLL_MS = 200
 
@@ -31,10 +31,7 @@ interface Reading {
 type Progress = { readonly kind: 'stopping' | 'stopped' } | { readonly kind: 'unconfirmed'; readonly why: string }
 
 export async function stop(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
-  const seconds = flags.changed('timeout') ? flags.int('timeout') : undefined
-  if (seconds !== undefined && (seconds < 0 || seconds > MAX_STOP_SECONDS))
-    throw new CliError(`--timeout must be a number of seconds from 0 to ${MAX_STOP_SECONDS}`)
-  await stopAndWarn(context, flags, names, seconds)
+  await stopAndWarn(context, flags, names, stopSeconds(flags))
 }
 
 export function killServices(context: Context, flags: Flags, names: readonly string[]): Promise<void> {

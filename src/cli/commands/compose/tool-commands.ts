@@ -1,4 +1,4 @@
-// The commands of `swarmctl compose` that change no service: `build`, `cp`, `top` and `version`.
+// The commands of `swarmctl compose` that change no service: `build`, `cp`, `pull`, `top` and `version`.
 
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { VERSION } from '../../../lib/version.ts'
@@ -6,9 +6,8 @@ import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { environmentType, type Flags, intType, listType, quietFlag, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { accepted, composeCommand, switchFlag } from './flags.ts'
+import { accepted, composeCommand, SERVICES, switchFlag } from './flags.ts'
 
-const SERVICES = { usage: '[OPTIONS] [SERVICE...]', operands: { min: 0, max: undefined } } as const
 const WITH_COMPOSE = 'use `docker compose build` for that'
 
 export const toolCommands: readonly Command[] = [
@@ -47,6 +46,20 @@ export const toolCommands: readonly Command[] = [
     ],
     operands: { min: 2, max: 2 },
     run: async (...given) => (await import('./cp.ts')).cp(...given),
+  }),
+  composeCommand({
+    ...SERVICES,
+    name: 'pull',
+    summary: 'Find newer images, which the next "up" deploys',
+    examples: '  swarmctl compose pull && swarmctl compose up -d',
+    flags: [
+      switchFlag('ignore-buildable', 'Leave out services that can be built'),
+      switchFlag('ignore-pull-failures', 'Succeed even if an image is not found'),
+      switchFlag('include-deps', 'Also ask for the images of dependencies'),
+      { name: 'policy', type: textType, help: 'With "missing", leave out images that are deployed' },
+      quietFlag('Print nothing but errors'),
+    ],
+    run: async (...given) => (await import('./pull.ts')).pull(...given),
   }),
   composeCommand({
     ...SERVICES,
