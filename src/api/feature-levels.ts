@@ -6,7 +6,7 @@ import { FINISH_COMMAND, pinsLevel } from './cluster/rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
-/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 16, so levels 6 to 10 never occur. */
+/** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 17, so levels 6 to 10 never occur. */
 export const LEVELS = {
   /** the features that every version has */
   basics: 1,
@@ -145,6 +145,8 @@ export const LEVELS = {
   stoppedServices: 17,
   /** An older node would not resolve the names of a service that stands for a host outside the cluster, nor route to it. */
   externalServices: 17,
+  /** An older leader would kill a replaced task after its grace period, whatever time the command has given. */
+  stopTimes: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 
