@@ -207,7 +207,8 @@ function dependencies(map: MapNode | undefined): ReadonlyMap<string, DependencyM
   return new Map(
     [...map.entries].map(([name, { node, keyAt }]) => {
       const condition = (text(node, 'condition') ?? 'service_started') as DependencyModel['condition']
-      return [name, { condition, required: bool(node, 'required') ?? true, at: keyAt }]
+      const restart = bool(node, 'restart') && ({ restart: true } as const)
+      return [name, { condition, required: bool(node, 'required') ?? true, ...restart, at: keyAt }]
     }),
   )
 }
