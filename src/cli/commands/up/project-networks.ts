@@ -4,7 +4,7 @@ import { ENCRYPTED_OPTION, MTU_OPTION, VXLAN_IDS_OPTION } from '../../../api/val
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut } from '../../../lib/go-text/strconv.ts'
 import { networksOf } from '../../compose/convert-objects.ts'
-import type { ComposeModel, NetworkModel, ServiceModel } from '../../compose/model.ts'
+import type { ComposeModel, DependencyModel, NetworkModel, ServiceModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { ComposeError, place } from '../../compose/node.ts'
 
@@ -108,5 +108,7 @@ function withLinksAwaited(service: ServiceModel): ServiceModel {
   const linked = links.map(
     (link) => [cut(link, ':').before, { condition: 'service_started', required: true, at }] as const,
   )
-  return linked.length === 0 ? service : { ...service, depends_on: new Map([...linked, ...own]) }
+  return linked.length === 0
+    ? service
+    : { ...service, depends_on: new Map<string, DependencyModel>([...linked, ...own]) }
 }
