@@ -149,7 +149,8 @@ function contentReader(
 ): (object: FileObjectModel, name: string) => string {
   let totalBytes = 0
   return (object, name) => {
-    const { value, file = '', at } = object
+    const { value, fault, file = '', at } = object
+    if (fault) throw fault
     const bytes =
       value === undefined
         ? located(object, () => readRepeatably(file, `${kind} ${name}`, limitBytes))

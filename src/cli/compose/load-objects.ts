@@ -12,6 +12,8 @@ export interface LoadOptions {
   readonly size: StackSize
   /** See LoadSettings. */
   readonly isProject: boolean
+  /** See LoadSettings. */
+  readonly skipsEnvFiles: boolean
 }
 
 interface External {
@@ -96,12 +98,12 @@ export function loadVolume(key: string, entry: Entry, { warn }: LoadOptions): Vo
   return volume
 }
 
-/** @throws {ComposeError} if the contents have two sources, or come from a variable that is not set */
+/** @throws {ComposeError} if the contents have two sources, or if those of a stack come from a variable that is not set */
 export function loadFileObject(
   kind: 'secret' | 'config',
   key: string,
   entry: Entry,
-  { lookup, warn }: LoadOptions,
+  { lookup, warn, isProject }: LoadOptions,
 ): FileObjectModel {
   const map = mapOf(entry)
   const where = external(kind, key, entry, warn)
@@ -124,12 +126,14 @@ export function loadFileObject(
   const variable = text(map, 'environment')
   const content = text(map, 'content')
   const value = variable === undefined ? content : lookup(variable)
-  if (variable !== undefined && value === undefined && !where.external) {
-    throw new ComposeError(
-      given(map, 'environment')!.at,
-      `${kind} ${key}: the environment variable ${JSON.stringify(variable)} is not set`,
-    )
-  }
+  const fault =
+    variable !== undefined && value === undefined && !where.external
+      ? new ComposeError(
+          given(map, 'environment')!.at,
+          `${kind} ${key}: the environment variable ${JSON.stringify(variable)} is not set`,
+        )
+      : undefined
+  if (fault && !isProject) throw fault
   const isFromFile = !where.external && !driver && variable === undefined && content === undefined
   if (isFromFile && !file) {
     throw new ComposeError(entry.keyAt, `${kind} ${key}: no content: it needs ${wanted(kind)}`)
@@ -140,6 +144,7 @@ export function loadFileObject(
     environment: variable,
     content,
     value,
+    fault,
     labels: dictionary(map, 'labels'),
     driver,
     driver_opts: dictionary(map, 'driver_opts'),

@@ -80,7 +80,7 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
     dns_search: texts(map, 'dns_search'),
     domainname: text(map, 'domainname'),
     entrypoint: command(map, 'entrypoint'),
-    environment: wholeEnvironment(map, options),
+    ...environmentOrFault(map, options),
     env_file: envFiles(map),
     expose: texts(map, 'expose'),
     external_links: texts(map, 'external_links'),
@@ -165,12 +165,22 @@ function envFiles(map: MapNode): readonly EnvFileModel[] | undefined {
   )
 }
 
+/** As in Compose, an env file that cannot be read stops only the commands that need its service. */
+function environmentOrFault(map: MapNode, options: LoadOptions): Pick<ServiceModel, 'environment' | 'envFileFault'> {
+  try {
+    return { environment: wholeEnvironment(map, options) }
+  } catch (error) {
+    if (options.isProject && error instanceof ComposeError) return { envFileFault: error }
+    throw error
+  }
+}
+
 /**
  * Combines the variables of `env_file` and `environment`. `environment` takes precedence. As in docker, a variable with
  * no value or an empty value gets its value from swarmctl's environment or a `.env` file, if it is set there. In a project, as
  * in Compose, an empty value stays empty, and an env file can use the variables of `environment` and of earlier env files.
  */
-function wholeEnvironment(map: MapNode, { lookup, size, isProject }: LoadOptions): Environment {
+function wholeEnvironment(map: MapNode, { lookup, size, isProject, skipsEnvFiles }: LoadOptions): Environment {
   const variables = new Map<string, string | null>()
   const set = (name: string, value: string | null) => {
     variables.set(name, value === null || (value === '' && !isProject) ? (size.counting(lookup)(name) ?? value) : value)
@@ -178,7 +188,7 @@ function wholeEnvironment(map: MapNode, { lookup, size, isProject }: LoadOptions
   const own = environment(map, 'environment')
   const fromFiles = new Map<string, string>()
   const known: Lookup = isProject ? (name) => lookup(name) ?? own?.get(name) ?? undefined : lookup
-  for (const { path, from, format, isPlain, required = true, at } of envFiles(map) ?? []) {
+  for (const { path, from, format, isPlain, required = true, at } of skipsEnvFiles ? [] : (envFiles(map) ?? [])) {
     const whole = absolute(from, path)
     if (!required && !existsSync(whole)) continue
     const isRaw = isPlain || format === 'raw'

@@ -29,6 +29,8 @@ export interface LoadSettings {
   /** Services whose profiles are active, because the user has named them. */
   readonly services?: readonly string[]
   readonly skipInterpolation?: boolean
+  /** For a command that creates no container: no `env_file` is opened, so `environment` is incomplete. */
+  readonly skipsEnvFiles?: boolean
   /** Whether the command builds images (--build). If not, the key `build` causes a warning. */
   readonly isBuilding?: boolean
   /** Whether the files are read as `docker compose up` reads them, instead of as `docker stack deploy` does. */
@@ -52,13 +54,14 @@ export function projectDirectory(files: readonly string[]): string {
 /** @throws {ComposeError | CliError} */
 export function loadCompose(files: readonly ComposeFile[], settings: LoadSettings): Loaded {
   const warnings = new Set<string>()
-  const { directory, skipInterpolation = false, isProject = false } = settings
+  const { directory, skipInterpolation = false, skipsEnvFiles = false, isProject = false } = settings
   const size = new StackSize()
   const options: LoadOptions = {
     lookup: variables(settings, size, isProject ? (message) => void warnings.add(message) : undefined),
     warn: (message) => void warnings.add(message),
     size,
     isProject,
+    skipsEnvFiles,
   }
   const unset = new Set<string>()
   const onUnset = (name: string): void => void (isProject ? unset.add(name) : warnings.add(unsetText([name])))

@@ -1,7 +1,7 @@
 // The model of a loaded Compose file: only long forms, numbers without units, variables replaced. The fields have the
 // names of the file's keys. Durations are in nanoseconds, and sizes in bytes.
 
-import type { Node, Position } from './node.ts'
+import type { ComposeError, Node, Position } from './node.ts'
 
 export type Texts = readonly string[]
 export type Dictionary = ReadonlyMap<string, string>
@@ -204,6 +204,8 @@ export interface ServiceModel {
   readonly domainname?: string
   readonly entrypoint?: Texts
   readonly environment?: Environment
+  /** Only in a project: an env file cannot be read, so `environment` is missing. See `requireEnvFiles`. */
+  readonly envFileFault?: ComposeError
   readonly env_file?: readonly EnvFileModel[]
   readonly expose?: Texts
   readonly external_links?: Texts
@@ -347,6 +349,8 @@ export interface FileObjectModel {
   readonly content?: string
   /** The contents from `environment` or `content`. */
   readonly value?: string
+  /** Only in a project: the variable `environment` is not set. Whoever needs the contents throws this. */
+  readonly fault?: ComposeError
   readonly external: boolean
   readonly labels?: Dictionary
   readonly driver?: string

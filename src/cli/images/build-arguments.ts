@@ -38,6 +38,7 @@ export function buildArguments(
   const secretFlags = (build.secrets ?? []).map(({ source, id }, number) => {
     const secret = secrets.get(source)
     const variable = `SWARMCTL_BUILD_SECRET_${number}`
+    if (secret?.fault) throw secret.fault
     if (secret?.value !== undefined) {
       environment[variable] = secret.value
       return csv(`id=${id}`, `env=${variable}`)

@@ -7,6 +7,7 @@ import type { Context } from '../../command.ts'
 import { networksOf } from '../../compose/convert-objects.ts'
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel, ServiceModel } from '../../compose/model.ts'
+import { requireEnvFiles } from '../../compose/require-env-files.ts'
 import { configTree } from '../../compose/write-config.ts'
 import { writeYaml, type YamlMap, type YamlValue } from '../../compose/write-yaml.ts'
 import { CliError } from '../../line/cli-error.ts'
@@ -25,6 +26,7 @@ export async function config(context: Context, flags: Flags, names: readonly str
   for (const warning of loaded.warnings) context.stderr.write(`${warning}\n`)
   const model = withServices(loaded.model, names)
   const listed = listOf(project, model, flags)
+  if (!listed) requireEnvFiles(model, model.services.keys())
   const whole: YamlMap = new Map([
     ['name', project.name],
     ...[...configTree(model, true)].filter(([key]) => key !== 'version'),

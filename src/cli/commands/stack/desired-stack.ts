@@ -23,6 +23,7 @@ import { convertService } from '../../compose/convert-service.ts'
 import { awaited } from '../../compose/dependencies.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
+import { requireEnvFiles } from '../../compose/require-env-files.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
@@ -68,6 +69,7 @@ export function desiredStack(
   const model = only.length === 0 ? compose : { ...compose, services: chosen(compose, only) }
   const isThere = (name: string): boolean => model.services.has(name) || existing?.has(scopedName(stack, name)) === true
   const whole = { ...compose, services: new Map([...compose.services].filter(([name]) => isThere(name))) }
+  requireEnvFiles(model, model.services.keys())
   const networks = convertNetworks(stack, model)
   const secrets = convertSecrets(stack, model)
   const configs = convertConfigs(stack, model)

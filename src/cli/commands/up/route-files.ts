@@ -1,5 +1,6 @@
 // A checkout may lack the file of a secret or config that only a route names, because somebody has made the object by hand. The project is
-// then deployed without that object, and the route reads the one that the cluster has.
+// then deployed without that object, and the route reads the one that the cluster has. As in Compose, the objects of services that
+// are not selected need no contents either.
 
 import { namesInLabels, type PayloadKind } from '../../../api/http/route-uses.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
@@ -19,15 +20,18 @@ export interface ReadableModel {
 export function withReadableRouteFiles(stack: string, model: ComposeModel, selected: readonly string[]): ReadableModel {
   const unread: string[] = []
   const labels = selected.map((key) => stackLabels(stack, model.services.get(key)?.deploy?.labels))
+  const chosen = { ...model, services: new Map([...model.services].filter(([key]) => selected.includes(key))) }
   const readable = (kind: PayloadKind, objects: ComposeModel['secrets']): ComposeModel['secrets'] => {
-    const needed = new Set(serviceReferences(model, kind).map(({ source }) => source))
+    const needed = new Set(serviceReferences(chosen, kind).map(({ source }) => source))
     const routed = new Set(labels.flatMap((own) => namesInLabels(stack, own, kind)))
     const kept = new Map(objects)
     for (const [key, object] of objects) {
-      const fault = needed.has(key) ? undefined : readFault(object)
+      if (needed.has(key)) continue
+      const name = object.name || scopedName(stack, key)
+      if (object.fault && !routed.has(name)) kept.delete(key)
+      const fault = readFault(object)
       if (fault === undefined) continue
       kept.delete(key)
-      const name = object.name || scopedName(stack, key)
       if (routed.has(name))
         unread.push(`${place(object.at)}: ${fault}, so the ${kind} ${name} is neither created nor renewed`)
     }
