@@ -8,6 +8,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { countPorts, parsePublications } from '../ports.ts'
 import { composeWords } from './compose-words.ts'
 import { given, located, textOf } from './fields.ts'
+import { hasVariable, isWithVariable } from './has-variable.ts'
 import type { Lookup } from './interpolate.ts'
 import { deviceTarget, mountTarget } from './merge.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node, type Position, place, type Scalar } from './node.ts'
@@ -28,6 +29,8 @@ export interface CanonicalOptions {
   readonly size: StackSize
   /** See LoadSettings. */
   readonly isProject: boolean
+  /** Whether the values still have their variables. Such a value is not taken apart. */
+  readonly keepsVariables: boolean
 }
 
 type Change = (node: Node, options: CanonicalOptions) => Node
@@ -40,12 +43,12 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.build.extra_hosts': hostsToList,
   'services.*.build.labels': pairsToMap,
   'services.*.command': words,
-  'services.*.configs': (node) => eachItem(node, fileReference),
+  'services.*.configs': fileReferences,
   'services.*.deploy.labels': pairsToMap,
   'services.*.depends_on': (node) =>
     namesToMap(node, (at) => mapNode(at, { condition: 'service_started', required: true })),
   'services.*.devices': (node, options) => lastOfEach(eachItem(node, device), deviceTarget, options),
-  'services.*.develop.watch': (node, { directory }) => eachItem(node, (rule) => watchRule(rule, directory)),
+  'services.*.develop.watch': (node, options) => eachItem(node, (rule) => watchRule(rule, options)),
   'services.*.dns': toList,
   'services.*.dns_search': toList,
   'services.*.env_file': (node, options) => eachItem(toList(node), (item) => envFile(item, options)),
@@ -53,17 +56,18 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'services.*.environment': pairsToMap,
   'services.*.extends': (node) => (node.kind === 'scalar' ? mapNode(node.at, { service: textOf(node) }) : node),
   'services.*.extra_hosts': hostsToList,
-  'services.*.gpus': (node) => (node.kind === 'scalar' ? listNode(node, [mapNode(node.at, { count: 'all' })]) : node),
-  'services.*.label_file': (node, options) => eachItem(toList(node), (item) => pathNode(item, options.directory)),
+  'services.*.gpus': (node, options) =>
+    node.kind === 'scalar' && !isKept(node, options) ? listNode(node, [mapNode(node.at, { count: 'all' })]) : node,
+  'services.*.label_file': (node, options) => eachItem(toList(node), (item) => pathNode(item, options)),
   'services.*.labels': pairsToMap,
   'services.*.networks': (node) => namesToMap(node, (at) => scalarNode(null, at)),
-  'services.*.ports': (node, { size }) =>
-    node.kind === 'list' ? { ...node, items: node.items.flatMap((item) => ports(item, size)) } : node,
+  'services.*.ports': (node, options) =>
+    node.kind === 'list' ? { ...node, items: node.items.flatMap((item) => ports(item, options)) } : node,
   'services.*.post_start': steps,
   'services.*.pre_start': steps,
   'services.*.pre_stop': steps,
-  'services.*.secrets': (node) => eachItem(node, fileReference),
-  'services.*.security_opt': (node, { directory }) => eachItem(node, (item) => profilePath(item, directory)),
+  'services.*.secrets': fileReferences,
+  'services.*.security_opt': (node, options) => eachItem(node, (item) => profilePath(item, options)),
   'services.*.sysctls': pairsToMap,
   'services.*.tmpfs': toList,
   'services.*.volumes': (node, options) =>
@@ -75,9 +79,9 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'networks.*.labels': pairsToMap,
   'volumes.*.labels': pairsToMap,
   'secrets.*.labels': pairsToMap,
-  'secrets.*.file': (node, { directory }) => pathNode(node, directory),
+  'secrets.*.file': pathNode,
   'configs.*.labels': pairsToMap,
-  'configs.*.file': (node, { directory }) => pathNode(node, directory),
+  'configs.*.file': pathNode,
 }
 
 /** @throws {ComposeError} */
@@ -131,6 +135,10 @@ function changeAt(path: readonly string[]): Change | undefined {
   return CHANGES[path.map((key, i) => (i === 1 ? '*' : key)).join('.')]
 }
 
+function isKept(node: Node | undefined, { keepsVariables }: CanonicalOptions): boolean {
+  return keepsVariables && node !== undefined && isWithVariable(node)
+}
+
 const keepTag = (from: Node, to: Node): Node => (from.tag ? { ...to, tag: from.tag } : to)
 
 const scalarNode = (value: Scalar, at: Position): Node => ({ kind: 'scalar', value, at })
@@ -176,8 +184,9 @@ function steps(node: Node, options: CanonicalOptions): Node {
 }
 
 /** Splits a project's command into words. A stack's command stays a string, which fields.ts splits by other rules. */
-function words(node: Node, { isProject, warn }: CanonicalOptions): Node {
-  if (!isProject || node.kind !== 'scalar' || isNull(node)) return node
+function words(node: Node, options: CanonicalOptions): Node {
+  const { isProject, warn } = options
+  if (!isProject || node.kind !== 'scalar' || isNull(node) || isKept(node, options)) return node
   const { words, dropped } = located(node, () => composeWords(textOf(node)))
   if (dropped !== '')
     warn(`${place(node.at)}: ignoring ${quote(dropped)}, as Compose does: only a shell knows it, as in sh -c "COMMAND"`)
@@ -200,9 +209,10 @@ function namesToMap(node: Node, value: (at: Position) => Node): Node {
 }
 
 /** Converts `extra_hosts` to a list of `host:address` lines. The lines of a mapping are sorted. */
-function hostsToList(node: Node): Node {
+function hostsToList(node: Node, options: CanonicalOptions): Node {
   if (node.kind === 'list') {
     const items = node.items.flatMap((item): Node[] => {
+      if (isKept(item, options)) return [item]
       const line = textOf(item)
       const at = line.indexOf(line.includes('=') ? '=' : ':')
       return at < 0 ? [] : [scalarNode(hostLine(line.slice(0, at), line.slice(at + 1)), item.at)]
@@ -222,13 +232,17 @@ function hostsToList(node: Node): Node {
 
 const hostLine = (host: string, address: string) => `${host}:${address.replace(/^\[(.+)\]$/, '$1')}`
 
-const fileReference = (item: Node): Node =>
-  item.kind === 'scalar' ? mapNode(item.at, { source: textOf(item) }) : withMode(item)
+function fileReferences(node: Node, options: CanonicalOptions): Node {
+  return eachItem(node, (item) =>
+    item.kind === 'scalar' ? mapNode(item.at, { source: textOf(item) }) : withMode(item, options),
+  )
+}
 
 /** Converts `mode`. Permissions in quotes are octal, as in `chmod`. */
-function withMode(item: Node): Node {
+function withMode(item: Node, options: CanonicalOptions): Node {
   const entry = item.kind === 'map' ? item.entries.get('mode') : undefined
   if (item.kind !== 'map' || entry?.node.kind !== 'scalar' || typeof entry.node.value !== 'string') return item
+  if (isKept(entry.node, options)) return item
   const written = entry.node.value
   if (!/^(?:0o?)?[0-7]{1,5}$/.test(written)) {
     throw new ComposeError(entry.node.at, `invalid mode: ${quote(written)}: must be octal, such as "0440"`)
@@ -252,6 +266,15 @@ export function absolute(directory: string, path: string): string {
   return isAbsolute(path) ? path : join(directory, path).replace(TRAILING_SEPARATORS, '')
 }
 
+/** Like `absolute`. A path that begins with a variable may be absolute already, and the text of a variable must not be normalized. */
+export function absolutePath(
+  path: string,
+  { directory, keepsVariables }: Pick<CanonicalOptions, 'directory' | 'keepsVariables'>,
+): string {
+  if (!keepsVariables || !hasVariable(path)) return absolute(directory, path)
+  return isAbsolute(path) || /^[$~]/.test(path) ? path : `${directory}${sep}${path.replace(/^\.\//, '')}`
+}
+
 /**
  * Converts `build` to the long form. The context path stays as written, because `stack config` prints it. Two keys are added: `from` is the
  * base folder of the last file that has `build`, and `contextFrom` that of the last file that sets the context.
@@ -262,35 +285,36 @@ function build(node: Node, { directory }: CanonicalOptions): Node {
   return { ...map, entries: new Map([...map.entries, ...folders.entries]) }
 }
 
-function watchRule(rule: Node, directory: string): Node {
+function watchRule(rule: Node, options: CanonicalOptions): Node {
   const entry = rule.kind === 'map' ? rule.entries.get('path') : undefined
   if (rule.kind !== 'map' || !entry || isNull(entry.node) || textOf(entry.node) === '') return rule
-  return { ...rule, entries: new Map(rule.entries).set('path', { ...entry, node: pathNode(entry.node, directory) }) }
+  return { ...rule, entries: new Map(rule.entries).set('path', { ...entry, node: pathNode(entry.node, options) }) }
 }
 
-function pathNode(node: Node, directory: string): Node {
-  return node.kind === 'scalar' ? scalarNode(absolute(directory, textOf(node)), node.at) : node
+function pathNode(node: Node, options: CanonicalOptions): Node {
+  return node.kind === 'scalar' ? scalarNode(absolutePath(textOf(node), options), node.at) : node
 }
 
 /**
  * Makes the path of a seccomp profile absolute. Instead of a path, the option can have a keyword or the profile's JSON.
  */
-function profilePath(item: Node, directory: string): Node {
+function profilePath(item: Node, options: CanonicalOptions): Node {
   const [, key, path] = item.kind === 'scalar' ? (/^(seccomp[:=])(.+)$/s.exec(textOf(item)) ?? []) : []
   if (path === undefined || path === 'unconfined' || path === 'builtin' || path.startsWith('{')) return item
-  return scalarNode(`${key}${absolute(directory, path)}`, item.at)
+  return scalarNode(`${key}${absolutePath(path, options)}`, item.at)
 }
 
 /**
  * Converts an item of `env_file` to the long form and adds two keys. `from` is the base folder if `path` is relative.
  * `plain` is true if the item had the short form, which is only a path: then quotes in the file have no meaning, except in a project.
  */
-function envFile(item: Node, { directory, projectDirectory, isProject }: CanonicalOptions): Node {
+function envFile(item: Node, options: CanonicalOptions): Node {
+  const { directory, projectDirectory, isProject, keepsVariables } = options
   const map = item.kind === 'map' ? item : undefined
   const path = map ? given(map, 'path') : item
   const written = path ? textOf(path) : ''
   return mapNode(item.at, {
-    path: directory === projectDirectory ? written : absolute(directory, written),
+    path: directory === projectDirectory && !keepsVariables ? written : absolutePath(written, options),
     from: directory,
     format: map && given(map, 'format'),
     required: map && given(map, 'required'),
@@ -298,7 +322,9 @@ function envFile(item: Node, { directory, projectDirectory, isProject }: Canonic
   })
 }
 
-function ports(item: Node, size: StackSize): readonly Node[] {
+function ports(item: Node, options: CanonicalOptions): readonly Node[] {
+  const { size } = options
+  if (isKept(given(item, 'published') ?? item, options)) return [item]
   if (item.kind === 'map') return longPort(item, size)
   located(item, () => size.addPorts(countPorts(textOf(item))))
   const parsed = located(item, () => parsePublications(textOf(item)))
@@ -346,7 +372,9 @@ function longPort(item: MapNode, size: StackSize): readonly Node[] {
 }
 
 function volume(item: Node, options: CanonicalOptions): Node {
-  const map = item.kind === 'map' ? withTmpfsMode(item) : shortVolume(item, options)
+  if (isKept(item, options))
+    return textOf(item).startsWith('.') ? scalarNode(absolutePath(textOf(item), options), item.at) : item
+  const map = item.kind === 'map' ? withTmpfsMode(item, options) : shortVolume(item, options)
   const type = given(map, 'type')
   if (!type || textOf(type) !== 'bind') return map
   const source = given(map, 'source')
@@ -359,10 +387,10 @@ function volume(item: Node, options: CanonicalOptions): Node {
   return { ...map, entries }
 }
 
-function withTmpfsMode(item: MapNode): MapNode {
+function withTmpfsMode(item: MapNode, options: CanonicalOptions): MapNode {
   const entry = item.entries.get('tmpfs')
   return entry
-    ? { ...item, entries: new Map(item.entries).set('tmpfs', { ...entry, node: withMode(entry.node) }) }
+    ? { ...item, entries: new Map(item.entries).set('tmpfs', { ...entry, node: withMode(entry.node, options) }) }
     : item
 }
 
@@ -384,7 +412,8 @@ function shortVolume(item: Node, { warn, hasVolume, isProject }: CanonicalOption
 
 const isWindowsPath = (path: string) => /^(?:[a-zA-Z]:[\\/]|\\\\[^\\.][^\\]*\\[^\\]+\\)/.test(path)
 
-function bindSource(source: string, node: Node, { directory, lookup, warn }: CanonicalOptions): string {
+function bindSource(source: string, node: Node, options: CanonicalOptions): string {
+  const { lookup, warn } = options
   let path = source
   if (path.startsWith('~')) {
     const home = located(node, () => lookup('HOME'))
@@ -392,5 +421,5 @@ function bindSource(source: string, node: Node, { directory, lookup, warn }: Can
       warn(`${node.at.file}:${node.at.line}: cannot expand '~', because the environment lacks HOME (${quote(source)})`)
     } else path = home + path.slice(1)
   }
-  return isAbsolute(path) || isWindowsPath(path) ? path : absolute(directory, path)
+  return isAbsolute(path) || isWindowsPath(path) ? path : absolutePath(path, options)
 }

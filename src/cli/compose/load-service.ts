@@ -46,8 +46,11 @@ import type {
 } from './model.ts'
 import { ComposeError, type MapNode, type Node, place } from './node.ts'
 
-/** @throws {ComposeError} */
-export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
+/**
+ * @param own the variables of the service's file. As in Compose, those of an include reach the environment, but no argument of a build.
+ * @throws {ComposeError}
+ */
+export function loadService(map: MapNode, options: LoadOptions, own: Lookup): ServiceModel {
   return compact<ServiceModel>({
     annotations: dictionary(map, 'annotations'),
     blkio_config: blkio(mapIn(map, 'blkio_config')),
@@ -80,7 +83,7 @@ export function loadService(map: MapNode, options: LoadOptions): ServiceModel {
     dns_search: texts(map, 'dns_search'),
     domainname: text(map, 'domainname'),
     entrypoint: command(map, 'entrypoint'),
-    ...environmentOrFault(map, options),
+    ...environmentOrFault(map, { ...options, lookup: own }),
     env_file: envFiles(map),
     expose: texts(map, 'expose'),
     external_links: texts(map, 'external_links'),

@@ -14,7 +14,7 @@ import { loadService } from './load-service.ts'
 import type { ComposeModel, ServiceModel } from './model.ts'
 import { ComposeError, type Entry, type MapNode } from './node.ts'
 import { selectServices } from './profiles.ts'
-import { type ComposeFile, readProject } from './project.ts'
+import { type ComposeFile, type ProjectTree, readProject } from './project.ts'
 import { StackSize } from './stack-size.ts'
 import { useWarnings } from './validate.ts'
 
@@ -53,6 +53,32 @@ export function projectDirectory(files: readonly string[]): string {
 
 /** @throws {ComposeError | CliError} */
 export function loadCompose(files: readonly ComposeFile[], settings: LoadSettings): Loaded {
+  const { project, options, warnings } = readFiles(files, settings, false)
+  const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
+  const profiles = [...(settings.profiles ?? []), ...active]
+  const { root, disabled } = selectServices(project.root, profiles, settings.services)
+  const model = modelOf({ ...project, root }, options)
+  const unordered = dependencyWarnings(model.services, disabled)
+  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+}
+
+/** The merged files, in which each value with a variable is as it was written. @throws {ComposeError | CliError} */
+export function loadAsWritten(
+  files: readonly ComposeFile[],
+  settings: LoadSettings,
+): { readonly root: MapNode; readonly warnings: readonly string[] } {
+  const { project, warnings } = readFiles(files, { ...settings, skipInterpolation: true }, true)
+  return { root: project.root, warnings: [...useWarnings(project.root, fileShape, settings), ...warnings] }
+}
+
+interface ReadFiles {
+  readonly project: ProjectTree
+  readonly options: LoadOptions
+  /** `options.warn` adds to them */
+  readonly warnings: ReadonlySet<string>
+}
+
+function readFiles(files: readonly ComposeFile[], settings: LoadSettings, keepsVariables: boolean): ReadFiles {
   const warnings = new Set<string>()
   const { directory, skipInterpolation = false, skipsEnvFiles = false, isProject = false } = settings
   const size = new StackSize()
@@ -65,13 +91,9 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
   }
   const unset = new Set<string>()
   const onUnset = (name: string): void => void (isProject ? unset.add(name) : warnings.add(unsetText([name])))
-  const project = readProject(files, { directory, skipInterpolation, onUnset, ...options })
+  const project = readProject(files, { directory, skipInterpolation, keepsVariables, onUnset, ...options })
   if (unset.size > 0) warnings.add(unsetText([...unset].sort()))
-  const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
-  const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active], settings.services)
-  const model = modelOf(root, options)
-  const unordered = dependencyWarnings(model.services, disabled)
-  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+  return { project, options, warnings }
 }
 
 function unsetText(names: readonly string[]): string {
@@ -91,24 +113,26 @@ export function variables(
   return orExplain(() => withDotEnv(own, paths, size, warn))
 }
 
-function modelOf(root: MapNode, options: LoadOptions): ComposeModel {
+function modelOf({ root, lookupOf }: ProjectTree, options: LoadOptions): ComposeModel {
+  const fileObject = (kind: 'secret' | 'config') => (name: string, entry: Entry) =>
+    loadFileObject(kind, name, entry, { ...options, lookup: lookupOf(`${kind}s`, name) })
   const section = <T>(key: string, load: (name: string, entry: Entry) => T): ReadonlyMap<string, T> =>
     new Map([...(mapIn(root, key)?.entries ?? [])].map(([name, entry]) => [name, load(name, entry)]))
   return compact<ComposeModel>({
     version: versionOf(root),
-    services: section('services', (name, entry) => service(name, entry, options)),
+    services: section('services', (name, entry) => service(name, entry, options, lookupOf('services', name))),
     networks: section('networks', (name, entry) => loadNetwork(name, entry, options)),
     volumes: section('volumes', (name, entry) => loadVolume(name, entry, options)),
-    secrets: section('secrets', (name, entry) => loadFileObject('secret', name, entry, options)),
-    configs: section('configs', (name, entry) => loadFileObject('config', name, entry, options)),
+    secrets: section('secrets', fileObject('secret')),
+    configs: section('configs', fileObject('config')),
     extensions: extensions(root),
   })
 }
 
-function service(name: string, { node, keyAt }: Entry, options: LoadOptions): ServiceModel {
+function service(name: string, { node, keyAt }: Entry, options: LoadOptions, own: Lookup): ServiceModel {
   const entries = node.kind === 'map' ? node.entries : new Map()
   try {
-    return loadService({ kind: 'map', entries, at: keyAt }, options)
+    return loadService({ kind: 'map', entries, at: keyAt }, options, own)
   } catch (error) {
     if (error instanceof ValueError) throw new ComposeError(keyAt, `services.${name}: ${error.message}`)
     throw error

@@ -7,6 +7,7 @@ import { resolve } from 'node:path/posix'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { text, textOf } from './fields.ts'
+import { partsOf } from './has-variable.ts'
 import { field, isNull, type MapNode, type Node, scalarText } from './node.ts'
 import { identity } from './validate.ts'
 
@@ -68,7 +69,9 @@ const replace: Rule = (_, over) => over
 function byKey(key: (item: MapNode) => string): Rule {
   return (base, over) => {
     if (base.kind !== 'list' || over.kind !== 'list') return over
-    const keyed = [...base.items, ...over.items].map((item) => [item.kind === 'map' ? key(item) : '', item] as const)
+    const keyed = [...base.items, ...over.items].map(
+      (item) => [item.kind === 'map' ? key(item) : textOf(item), item] as const,
+    )
     const items = [...new Map(keyed)].sort(([a], [b]) => compareText(a, b)).map(([, item]) => item)
     return { ...over, items }
   }
@@ -104,13 +107,14 @@ function byTarget(target: (item: Node) => string, join: Rule): Rule {
   }
 }
 
-/** `/d` and `/d/` are one place. */
+/** `/d` and `/d/` are one place. A mount still has its short form only if its variables are kept. */
 export function mountTarget(item: Node): string {
-  return resolve('/', text(item, 'target') ?? '')
+  const [first = '', second = first] = partsOf(textOf(item))
+  return resolve('/', text(item, 'target') ?? second)
 }
 
 export function deviceTarget(item: Node): string {
-  const [source = '', target = source] = textOf(item).split(':')
+  const [source = '', target = source] = partsOf(textOf(item))
   return target
 }
 

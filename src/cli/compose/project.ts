@@ -11,6 +11,7 @@ import { absolute, canonical } from './canonical.ts'
 import { fileShape } from './compose-keys.ts'
 import { dotEnvIn, withDotEnv } from './env-file.ts'
 import { given, itemsIn, located, mapIn, textOf, textOrTexts } from './fields.ts'
+import { isWithVariable } from './has-variable.ts'
 import { interpolate, type Lookup } from './interpolate.ts'
 import { Merger, withoutTags } from './merge.ts'
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
@@ -33,9 +34,17 @@ export interface ProjectSettings {
   readonly warn: (message: string) => void
   readonly onUnset: (variable: string) => void
   readonly skipInterpolation: boolean
+  /** With `skipInterpolation`: a value with a variable is neither checked nor converted. */
+  readonly keepsVariables: boolean
   readonly size: StackSize
   /** See LoadSettings. */
   readonly isProject: boolean
+}
+
+export interface ProjectTree {
+  readonly root: MapNode
+  /** The variables of the file that defines an object, which differ from the project's if that file is included. */
+  readonly lookupOf: (section: (typeof SECTIONS)[number], name: string) => Lookup
 }
 
 /** The base folder and the variables of a file. Included files can have their own. */
@@ -48,14 +57,16 @@ const SECTIONS = ['services', 'networks', 'volumes', 'secrets', 'configs'] as co
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|oci:)/i
 
 /** @throws {ComposeError | CliError} */
-export function readProject(files: readonly ComposeFile[], settings: ProjectSettings): MapNode {
+export function readProject(files: readonly ComposeFile[], settings: ProjectSettings): ProjectTree {
   return new Project(settings).read(files)
 }
 
 class Project {
   readonly #settings: ProjectSettings
-  /** Files whose services are extended by services of other files, by path. Each is parsed only once. */
-  readonly #extended = new Map<string, MapNode>()
+  /** Files whose services are extended by services of other files, by their variables and their path. Each is parsed only once. */
+  readonly #extended = new Map<Lookup, Map<string, MapNode>>()
+  /** The variables of included objects, by `SECTION.NAME`. */
+  readonly #lookups = new Map<string, Lookup>()
   readonly #texts = new Map<string, string>()
   readonly #merger: Merger
   #count = 0
@@ -65,9 +76,10 @@ class Project {
     this.#merger = new Merger(settings.isProject)
   }
 
-  read(files: readonly ComposeFile[]): MapNode {
+  read(files: readonly ComposeFile[]): ProjectTree {
     const { directory, lookup } = this.#settings
-    return this.#merged(files, { directory, lookup }, [])
+    const root = this.#merged(files, { directory, lookup }, [])
+    return { root, lookupOf: (section, name) => this.#lookups.get(`${section}.${name}`) ?? lookup }
   }
 
   /** @param above the files that include these files */
@@ -83,7 +95,15 @@ class Project {
 
   /** @param earlier the merged tree of the files before this one */
   #tree(file: ComposeFile, { directory, lookup }: Scope, earlier?: MapNode): MapNode {
-    const { warn, onUnset, skipInterpolation, directory: projectDirectory, size, isProject } = this.#settings
+    const {
+      warn,
+      onUnset,
+      skipInterpolation,
+      keepsVariables,
+      directory: projectDirectory,
+      size,
+      isProject,
+    } = this.#settings
     if (++this.#count > LIMITS.stackFiles) {
       throw new CliError(`${file.name}: more than ${LIMITS.stackFiles} files are included or extended`)
     }
@@ -97,11 +117,11 @@ class Project {
           onUnset,
           nestsBraces: isProject,
         })
-    validate(filled, fileShape)
+    validate(filled, fileShape, [], keepsVariables ? isWithVariable : undefined)
     const hasVolume = (name: string) =>
       [parsed.root, earlier].some((root) => mapIn(root, 'volumes')?.entries.has(name) ?? false)
     const options = { directory, projectDirectory, lookup: size.counting(lookup), warn, hasVolume, size, isProject }
-    return canonical(filled.kind === 'map' ? filled : parsed.root, fileShape, options)
+    return canonical(filled.kind === 'map' ? filled : parsed.root, fileShape, { ...options, keepsVariables })
   }
 
   /** @throws {ComposeError} with the position `at` */
@@ -148,7 +168,13 @@ class Project {
     const envFiles = (map && textOrTexts(map, 'env_file'))?.map((path) => absolute(directory, path))
     const dotEnvs = envFiles ?? dotEnvIn(own)
     const inside = { directory: own, lookup: located(item, () => withDotEnv(lookup, dotEnvs, this.#settings.size)) }
-    return this.#merged(files, inside, chain)
+    const included = this.#merged(files, inside, chain)
+    const ids = SECTIONS.flatMap((section) =>
+      [...(mapIn(included, section)?.entries.keys() ?? [])].map((name) => `${section}.${name}`),
+    )
+    // An include further down has come first, and knows these variables too.
+    for (const id of ids) if (!this.#lookups.has(id)) this.#lookups.set(id, inside.lookup)
+    return included
   }
 
   // ---- extends ----
@@ -203,9 +229,9 @@ class Project {
     const file = this.#readFile(path, from.scope.directory, from.file, at)
     if (file.path === from.file.path) return from
     const scope = { ...from.scope, directory: dirname(file.path) }
-    const known = this.#extended.get(file.path)
-    const tree = known ?? this.#tree(file, scope)
-    this.#extended.set(file.path, tree)
+    const known = this.#extended.get(scope.lookup) ?? new Map<string, MapNode>()
+    const tree = known.get(file.path) ?? this.#tree(file, scope)
+    this.#extended.set(scope.lookup, known.set(file.path, tree))
     return { tree, file, scope, earlier: undefined }
   }
 }

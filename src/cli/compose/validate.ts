@@ -27,6 +27,7 @@ import {
   type Row,
   type ScalarShape,
   type Shape,
+  scalarShape,
   type Use,
 } from './shape.ts'
 
@@ -35,14 +36,22 @@ interface Problem {
   readonly text: string
   readonly isType: boolean
   readonly at: Position
+  /** the wrong value, if a single one may stand in its place */
+  readonly value?: Node | undefined
 }
 
 /**
  * @param path the path of `root` in its file
+ * @param isUnknown tells the single values that cannot be checked
  * @throws {ComposeError} for the most deeply nested error
  */
-export function validate(root: Node, shape: Shape, path: readonly string[] = []): void {
-  const problems = check(root, shape, path)
+export function validate(
+  root: Node,
+  shape: Shape,
+  path: readonly string[] = [],
+  isUnknown?: (node: Node) => boolean,
+): void {
+  const problems = check(root, shape, path).filter(({ value }) => !value || !isUnknown?.(value))
   let worst = problems[0]
   for (const problem of problems) {
     const deeper = problem.path.length - worst!.path.length
@@ -54,9 +63,10 @@ export function validate(root: Node, shape: Shape, path: readonly string[] = [])
 function check(node: Node, shape: Shape, path: readonly string[]): readonly Problem[] {
   // A value with `!reset` can have any type, because it will be removed.
   if (node.tag === 'reset') return []
-  const problem = (text: string, at = node.at): readonly Problem[] => [{ path, text, isType: false, at }]
+  const value = scalarShape(shape) && node
+  const problem = (text: string): readonly Problem[] => [{ path, text, isType: false, at: node.at, value }]
   if (!acceptsType(shape, node)) {
-    return [{ path, text: `must be a ${expected(chosen(shape, node))}`, isType: true, at: node.at }]
+    return [{ path, text: `must be a ${expected(chosen(shape, node))}`, isType: true, at: node.at, value }]
   }
   const inner = chosen(shape, node)
   switch (inner.kind) {
@@ -64,7 +74,7 @@ function check(node: Node, shape: Shape, path: readonly string[]): readonly Prob
       return []
     case 'scalar':
       if (isNoCast(node, inner)) {
-        return [{ path, text: `must be a ${expected(inner)}`, isType: true, at: node.at }]
+        return [{ path, text: `must be a ${expected(inner)}`, isType: true, at: node.at, value }]
       }
       return checkScalar(node, inner).flatMap((text) => problem(text))
     case 'list': {

@@ -14,6 +14,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { type FoundProject, findProject } from '../up/find-project.ts'
 import { withDependencies } from '../up/selection.ts'
+import { configAsWritten, distinct, LISTS, type ShownProject } from './config-as-written.ts'
 import { wholeModel } from './services.ts'
 
 export async function config(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
@@ -22,25 +23,47 @@ export async function config(context: Context, flags: Flags, names: readonly str
     throw new CliError(`unsupported format ${quote(format)}: use yaml or json`)
   const project = await findProject(context, flags, names)
   const skipInterpolation = flags.on('no-interpolate')
-  const loaded = loadCompose(project.files, { ...project.settings, skipInterpolation })
-  for (const warning of loaded.warnings) context.stderr.write(`${warning}\n`)
-  const model = withServices(loaded.model, names)
-  const listed = listOf(project, model, flags)
-  if (!listed) requireEnvFiles(model, model.services.keys())
-  const whole: YamlMap = new Map([
-    ['name', project.name],
-    ...[...configTree(model, true)].filter(([key]) => key !== 'version'),
-  ])
-  const written = format === 'json' ? `${JSON.stringify(plain(whole), undefined, 2)}\n` : writeYaml(whole)
-  // The result is a Compose file again, in which a dollar sign is doubled.
-  const text =
-    listed?.map((line) => `${line}\n`).join('') ?? (skipInterpolation ? written : written.replaceAll('$', '$$$$'))
+  const list = LISTS.find((name) => flags.on(name))
+  const shown = skipInterpolation ? configAsWritten(project) : interpolated(project, names, list !== undefined)
+  for (const warning of shown.warnings) context.stderr.write(`${warning}\n`)
+  const text = list ? lines(shown.lists[list]()) : fileText(project.name, shown.tree(), format, skipInterpolation)
   if (flags.on('quiet')) return
   if (!flags.changed('output')) return void context.stdout.write(text)
   try {
     writeFileSync(flags.text('output'), text)
   } catch (error) {
     throw new CliError(`cannot write ${flags.text('output')}: ${errorMessage(error)}`)
+  }
+}
+
+function lines(texts: readonly string[]): string {
+  return texts.map((line) => `${line}\n`).join('')
+}
+
+function fileText(name: string, tree: YamlMap, format: 'yaml' | 'json', hasVariables: boolean): string {
+  const whole: YamlMap = new Map([['name', name], ...[...tree].filter(([key]) => key !== 'version' && key !== 'name')])
+  const written = format === 'json' ? `${JSON.stringify(plain(whole), undefined, 2)}\n` : writeYaml(whole)
+  // The result is a Compose file again, in which a dollar sign is doubled.
+  return hasVariables ? written : written.replaceAll('$', '$$$$')
+}
+
+function interpolated(project: FoundProject, names: readonly string[], skipsEnvFiles: boolean): ShownProject {
+  const { warnings, model: whole } = loadCompose(project.files, { ...project.settings, skipsEnvFiles })
+  const model = withServices(whole, names)
+  const { services, volumes } = model
+  requireEnvFiles(model, services.keys())
+  const all = [...services.values()]
+  const mounted = all.flatMap((one) => (one.volumes ?? []).map(({ source = '' }) => source))
+  return {
+    warnings,
+    lists: {
+      services: () => distinct([...services.keys()]),
+      images: () => [...services].map(([key, { image }]) => image || `${project.name}-${key}`),
+      networks: () => distinct(all.flatMap((service) => [...networksOf(service).keys()])),
+      profiles: () => distinct([...wholeModel(project).services.values()].flatMap(({ profiles = [] }) => profiles)),
+      volumes: () => distinct(mounted.filter((source) => volumes.has(source))),
+    },
+    tree: () => configTree(model, true),
   }
 }
 
@@ -54,24 +77,6 @@ function withServices(model: ComposeModel, names: readonly string[]): ComposeMod
     return [key, service]
   })
   return { ...model, services: new Map(services) }
-}
-
-function listOf(
-  project: FoundProject,
-  { services, volumes }: ComposeModel,
-  flags: Flags,
-): readonly string[] | undefined {
-  const all = [...services.values()]
-  const distinct = (names: readonly string[]): readonly string[] => [...new Set(names)].sort()
-  if (flags.on('services')) return distinct([...services.keys()])
-  if (flags.on('images')) return [...services].map(([key, { image }]) => image || `${project.name}-${key}`)
-  if (flags.on('networks')) return distinct(all.flatMap((service) => [...networksOf(service).keys()]))
-  if (flags.on('profiles'))
-    return distinct([...wholeModel(project).services.values()].flatMap(({ profiles = [] }) => profiles))
-  if (!flags.on('volumes')) return undefined
-  return distinct(
-    all.flatMap((one) => (one.volumes ?? []).flatMap(({ source = '' }) => (volumes.has(source) ? source : []))),
-  )
 }
 
 function plain(value: YamlValue): unknown {
