@@ -44,11 +44,11 @@ const INSTEAD = 'mount it in the Compose file, or pass the data through standard
  * @throws {CliError}
  */
 export async function askedMounts(context: Context, flags: Flags): Promise<readonly MountSpec[]> {
-  const texts = flags.list('volume')
+  const texts = [...flags.list('volume'), ...flags.list('volumes')]
   if (texts.length === 0) return []
   if (texts.length > MAX_MOUNTS) throw new CliError(`--volume may be given at most ${MAX_MOUNTS} times`)
   const { name: stack, files, settings } = await findProject(context, flags)
-  const { volumes } = loadCompose(files, settings).model
+  const { volumes } = loadCompose(files, { ...settings, skipsEnvFiles: true }).model
   const mounts = texts.map((text) => {
     const given = { ...orExplain(() => parseVolumeSpec(text, (name) => volumes.has(name))).mount, at: AT }
     if (!given.target.startsWith('/'))

@@ -13,39 +13,35 @@ import { SystemRandom } from '../../../lib/random.ts'
 import type { Context } from '../../command.ts'
 import { composeWords } from '../../compose/compose-words.ts'
 import { scopedName } from '../../compose/names.ts'
+import { requireEnvFiles } from '../../compose/require-env-files.ts'
 import { CliError, ignoreCliError, orExplain } from '../../line/cli-error.ts'
-import type { Flags } from '../../line/flags.ts'
-import { commandOf, type Streams } from '../attached.ts'
+import { Flags } from '../../line/flags.ts'
+import { commandOf } from '../attached.ts'
 import { execWords, orEngineCommands } from '../engine-commands.ts'
 import { execCommand } from '../exec.ts'
 import { runOneOff } from '../run.ts'
 import { withSpecs } from '../stack/desired-stack.ts'
 import { planFolderEdits } from '../up/data-plan.ts'
-import { type PlannedProject, planProject, readProject } from '../up/plan-project.ts'
+import { type PlannedProject, type ProjectState, planProject, readProject } from '../up/plan-project.ts'
 import { buildMode } from '../up/project-builds.ts'
+import { keyOf, withDependencies } from '../up/selection.ts'
 import { dataSite, deployProject } from '../up/up.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
 import { withFlags } from './flags.ts'
 import { withHeldOutput } from './held-output.ts'
 import { awaitCompletions } from './one-shot.ts'
 import { isOfServices } from './own-containers.ts'
+import { removeOrphans } from './remove-orphans.ts'
 import { addedMounts, askedMounts } from './run-mounts.ts'
+import { execStreams, noTty, runStreams } from './run-streams.ts'
+import { flagVariables, runVariables } from './run-variables.ts'
 import { deployedServices } from './services.ts'
 import { startDependencies } from './start.ts'
-import { hasMounts, silentPlan, warnOfEdits, withSmallFolders } from './unsent-edits.ts'
+import { nameUnsentEdits } from './unsent-edits.ts'
 import { upFlags } from './up-flags.ts'
 
 /** The settings that make a service get traffic, run something by itself, or count as a server. */
 const ACTIVE = /^(http|external$|publish|network\.|schedule|pre-start|depends-on|database)/
-
-/** As in Compose, input is passed on, and a terminal is used if there is one. */
-function streamsOf({ stdin, stdout }: Context, flags: Flags): Streams {
-  const isOff = flags.on('no-tty') || flags.on('no-TTY') || flags.text('tty') === 'false'
-  return {
-    isInteractive: flags.text('interactive') !== 'false',
-    isTerminal: !isOff && stdin.isTTY === true && stdout.isTTY === true,
-  }
-}
 
 export async function exec(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   await orEngineCommands(
@@ -53,27 +49,27 @@ export async function exec(context: Context, flags: Flags, operands: readonly st
     () => execInService(context, flags, operands),
     async () => {
       const [name] = commandOf(context, operands)
-      const wordsFor = execWords(context, execFlags(context, flags))
+      const wordsFor = execWords(context, await execFlags(context, flags))
       return { isMeant: await isOfServices(context, flags, [name]), wordsFor }
     },
   )
 }
 
-function execFlags(context: Context, flags: Flags): Flags {
-  const { isInteractive: interactive, isTerminal: tty } = streamsOf(context, flags)
-  return withFlags(flags, { interactive, tty })
+async function execFlags(context: Context, flags: Flags): Promise<Flags> {
+  const { isInteractive: interactive, isTerminal: tty } = execStreams(context, flags)
+  const given = withFlags(flags, { interactive, tty })
+  const values = new Map(given.names().map((name) => [name, given.list(name)]))
+  return new Flags(flags.changed('env') ? values.set('env', await flagVariables(context, flags, 'env')) : values)
 }
 
 async function execInService(context: Context, flags: Flags, [name = '', ...words]: readonly string[]): Promise<void> {
   const [found] = (await deployedServices(context, flags, [name])).services
   if (!found) throw new CliError(`service ${quote(name)} is not running`)
   // A command such as `nginx -s reload` would apply an edit under Compose. Scripts give -T, and may parse both streams.
-  const watched = flags.on('no-tty') || flags.on('no-TTY') ? [] : [found].filter(hasMounts)
-  const planned = await silentPlan(context, withFlags(flags, { 'resolve-image': 'never' }), watched)
-  if (planned) await warnOfEdits(context, withSmallFolders(planned), [found])
+  if (!noTty(flags)) await nameUnsentEdits(context, flags, [found])
   const { Name = '', Mode } = found.service.Spec
   const slot = flags.int('index') || ((Mode?.Replicated?.Replicas ?? 0) > 1 ? await lowestSlot(context, Name) : 0)
-  await execCommand.run(context, execFlags(context, flags), [slot ? `${Name}.${slot}` : Name, ...words])
+  await execCommand.run(context, await execFlags(context, flags), [slot ? `${Name}.${slot}` : Name, ...words])
 }
 
 async function lowestSlot(context: Context, service: string): Promise<number> {
@@ -88,14 +84,18 @@ async function lowestSlot(context: Context, service: string): Promise<number> {
  * replicas.
  */
 export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: readonly string[]): Promise<void> {
+  if (flags.text('rm') === 'false')
+    throw new CliError('--rm=false does not work on a cluster: keep what the command writes in a volume')
+  const streams = runStreams(context, flags)
+  const Env = await runVariables(context, flags)
   const entrypoint = flags.maybe('entrypoint')
   const Entrypoint = entrypoint === undefined ? undefined : orExplain(() => composeWords(entrypoint)).words
   const asked = await askedMounts(context, flags)
-  const isWatched = context.stderr.isTTY === true
+  const isWatched = context.stderr.isTTY === true && !flags.on('quiet') && flags.text('progress') !== 'quiet'
   const given = withFlags(upFlags(flags), { quiet: true })
   const choice = { builds: buildMode(flags), services: [name] }
   const planned = await withHeldOutput(context, isWatched, async (aside) => {
-    const state = await readProject(aside, given, choice.services)
+    const state = await checkedProject(aside, given, name)
     const needed =
       !flags.on('no-deps') &&
       (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }, state))
@@ -129,18 +129,29 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
         await edits.apply()
       } else await deployProject(aside, planned, (desired) => withSpecs(desired, (spec) => standIn(spec, service)))
     })
-    await runOneOff(context, service, streamsOf(context, flags), {
+    await runOneOff(context, service, streams, {
       ...(Cmd.length > 0 ? { Cmd } : { HasDefaultCmd: true }),
       ...(Entrypoint && { Entrypoint: Entrypoint.length > 0 ? Entrypoint : [''] }),
       ...mounts,
       HasHostname: true,
-      Env: flags.list('env'),
+      Env,
       User: flags.text('user'),
       WorkingDir: flags.text('workdir'),
     })
   } finally {
     if (!isDeployed) await (await context.client()).text('DELETE', `/services/${service}`).catch(ignoreCliError)
   }
+}
+
+/** Refuses a wrong name or a missing env file before the first change. Unlike `up`, `run` ignores COMPOSE_REMOVE_ORPHANS. */
+async function checkedProject(context: Context, flags: Flags, name: string): Promise<ProjectState> {
+  const state = await readProject(context, flags, [name])
+  const { model } = state.loaded
+  const keys = [keyOf(state.project.name, model, name)]
+  requireEnvFiles(model, flags.on('no-deps') ? keys : withDependencies(model, keys))
+  if (!flags.on('remove-orphans')) return state
+  await removeOrphans(context, flags)
+  return await readProject(context, flags, [name])
 }
 
 /** Whether a folder's data moves into a volume now. The user must learn that the folder gets no more writes. */

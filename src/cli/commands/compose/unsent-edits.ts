@@ -53,7 +53,7 @@ export async function silentPlan(
 }
 
 /** The plan without the data folders that may take long to list. */
-export function withSmallFolders(planned: PlannedProject): PlannedProject {
+function withSmallFolders(planned: PlannedProject): PlannedProject {
   const { project, paths, volumes } = planned
   const small = volumes.filter(({ Source }) => Source && Source.Files <= QUICK_FILES).map(({ Name }) => Name)
   return {

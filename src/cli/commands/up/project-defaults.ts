@@ -57,10 +57,14 @@ function withRestart(service: ServiceModel): ServiceModel {
 }
 
 /** The cluster expands `{{…}}` in a variable. In a project, such a template is meant for the program, so it must arrive as text. */
+export function literalValue(value: string): string {
+  return value.replaceAll('{{', '{{"{{"}}')
+}
+
 function withLiteralVariables(service: ServiceModel): ServiceModel {
   const escaped = <T extends Pick<ServiceModel, 'environment'>>(owner: T): T => {
     const variables = [...(owner.environment ?? [])].map(
-      ([name, value]) => [name, value?.replaceAll('{{', '{{"{{"}}') ?? null] as const,
+      ([name, value]) => [name, value && literalValue(value)] as const,
     )
     return { ...owner, environment: new Map(variables) }
   }
