@@ -54,12 +54,15 @@ export function projectDirectory(files: readonly string[]): string {
 /** @throws {ComposeError | CliError} */
 export function loadCompose(files: readonly ComposeFile[], settings: LoadSettings): Loaded {
   const { project, options, warnings } = readFiles(files, settings, false)
-  const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
-  const profiles = [...(settings.profiles ?? []), ...active]
+  const profiles = [...(settings.profiles ?? []), ...activeProfiles(options.lookup)]
   const { root, disabled } = selectServices(project.root, profiles, settings.services)
   const model = modelOf({ ...project, root }, options)
   const unordered = dependencyWarnings(model.services, disabled)
   return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+}
+
+export function activeProfiles(lookup: Lookup): readonly string[] {
+  return (lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
 }
 
 /** The merged files, in which each value with a variable is as it was written. @throws {ComposeError | CliError} */

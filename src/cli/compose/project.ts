@@ -35,7 +35,9 @@ export interface ProjectSettings {
   readonly onUnset: (variable: string) => void
   readonly skipInterpolation: boolean
   /** With `skipInterpolation`: a value with a variable is neither checked nor converted. */
-  readonly keepsVariables: boolean
+  readonly keepsVariables?: boolean
+  /** Cuts each file down to the keys that the caller needs, so that no other key can fail. */
+  readonly pruned?: (root: MapNode) => MapNode
   readonly size: StackSize
   /** See LoadSettings. */
   readonly isProject: boolean
@@ -95,33 +97,27 @@ class Project {
 
   /** @param earlier the merged tree of the files before this one */
   #tree(file: ComposeFile, { directory, lookup }: Scope, earlier?: MapNode): MapNode {
-    const {
-      warn,
-      onUnset,
-      skipInterpolation,
-      keepsVariables,
-      directory: projectDirectory,
-      size,
-      isProject,
-    } = this.#settings
+    const { warn, onUnset, skipInterpolation, directory: projectDirectory, size, isProject } = this.#settings
+    const { keepsVariables = false, pruned } = this.#settings
     if (++this.#count > LIMITS.stackFiles) {
       throw new CliError(`${file.name}: more than ${LIMITS.stackFiles} files are included or extended`)
     }
     const parsed = parseYaml(file.text, file.name)
     size.addTree(parsed.root)
     for (const warning of parsed.warnings) warn(warning)
-    refuseForbidden(findUses(parsed.root, fileShape, ''), isProject)
+    const root = pruned?.(parsed.root) ?? parsed.root
+    refuseForbidden(findUses(root, fileShape, ''), isProject)
     const filled = skipInterpolation
-      ? parsed.root
-      : interpolate(parsed.root, fileShape, '', size.counting(lookup), {
+      ? root
+      : interpolate(root, fileShape, '', size.counting(lookup), {
           onUnset,
           nestsBraces: isProject,
         })
     validate(filled, fileShape, [], keepsVariables ? isWithVariable : undefined)
     const hasVolume = (name: string) =>
-      [parsed.root, earlier].some((root) => mapIn(root, 'volumes')?.entries.has(name) ?? false)
+      [root, earlier].some((tree) => mapIn(tree, 'volumes')?.entries.has(name) ?? false)
     const options = { directory, projectDirectory, lookup: size.counting(lookup), warn, hasVolume, size, isProject }
-    return canonical(filled.kind === 'map' ? filled : parsed.root, fileShape, { ...options, keepsVariables })
+    return canonical(filled.kind === 'map' ? filled : root, fileShape, { ...options, keepsVariables })
   }
 
   /** @throws {ComposeError} with the position `at` */
