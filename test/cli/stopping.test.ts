@@ -82,6 +82,17 @@ t.test('a service waits no longer than the stop time of its dependant', async (t
   t.equal((await timed(await shop(t, 60_000), DOWN)).at.db, 32)
 })
 
+t.test('`compose down -t` gives each task that time, and its dependency waits as long', async (t) => {
+  const served = await shop(t, 59_500)
+  const times = new Set<number | undefined>()
+  served.cluster.store.subscribe((events) => {
+    for (const { new: next } of events)
+      if (next?.kind === 'task' && next.desiredState !== 'running') times.add(next.stopGraceMs)
+  })
+  const { at, exitCode } = await timed(served, ['compose', '-p', 'shop', 'down', '-t', '120'])
+  t.same([exitCode, [...times], at.db], [0, [120_000], 61])
+})
+
 t.test('no service waits for a node that is down', async (t) => {
   const served = await shop(t)
   const { at } = await timed(
@@ -121,7 +132,8 @@ for (const [signal, exitCode] of [
     const served = await shop(t)
     const file = join(served.folder, 'compose.yaml')
     writeFileSync(file, '{services: {db: {image: ok, volumes: ["data:/data"]}}, volumes: {data: {}}}')
-    const ran = await served.swarmctl(['compose', '-f', file, '-p', 'shop', 'down', '-v'], sender(signal))
+    const words = ['compose', '-f', file, '-p', 'shop', 'down', '-v', '--remove-orphans']
+    const ran = await served.swarmctl(words, sender(signal))
     t.match(ran, { exitCode, stderr: /^interrupted: the remaining volumes are kept/ })
     t.same(served.cluster.store.list('service'), [])
   })

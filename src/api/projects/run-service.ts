@@ -15,6 +15,11 @@ export function isRunServiceOf(name: string, service: string): boolean {
   return name === runServiceName(service, name.slice(-ID_CHARACTERS))
 }
 
+/** The name of the service that a temporary one stands for. A long name stays truncated. */
+export function ownerOfRunService(name: string): string {
+  return name.replace(NAME, '')
+}
+
 /** Decides by the shape of the spec, because older clients and stored releases have no label for it. */
 export function isRunService({ Name = '', Labels, Mode, EndpointSpec }: ServiceSpec): boolean {
   return (

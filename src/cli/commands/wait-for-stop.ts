@@ -23,6 +23,8 @@ interface Stopping {
   readonly services: readonly ServiceJson[]
   /** Selects the tasks in `GET /tasks`. */
   readonly filters: Filters
+  /** replaces the tasks' grace period */
+  readonly seconds?: number | undefined
 }
 
 type StopEnd = { readonly kind: 'stopped' | 'interrupted' } | { readonly kind: 'stuck'; readonly message: string }
@@ -30,11 +32,12 @@ type StopEnd = { readonly kind: 'stopped' | 'interrupted' } | { readonly kind: '
 /** Ignores tasks on nodes that are down, and those that somebody else's deployment or scale creates meanwhile. */
 export async function waitForStop(
   context: Context,
-  { of, services, filters }: Stopping,
+  { of, services, filters, seconds }: Stopping,
   progress: ProgressDisplay | undefined,
 ): Promise<StopEnd> {
   const client = await context.client()
-  const limitMs = STOP_TIMEOUT_MS + Math.max(0, ...services.map(({ Spec }) => stopMs(Spec.TaskTemplate, Spec.Labels)))
+  const limitMs =
+    STOP_TIMEOUT_MS + Math.max(0, ...services.map(({ Spec }) => stopMs(Spec.TaskTemplate, Spec.Labels, seconds)))
   const noProgress = new NoProgressTimer()
   const reader = new RetryingReader(context.clock)
   // The number of remaining tasks is shown only on a terminal, so that scripts read the same lines as from docker.
@@ -60,9 +63,10 @@ export async function waitForStop(
   return end ?? { kind: 'interrupted' }
 }
 
-/** The time that a task has for its drain, its hooks and its grace period. */
-export function stopMs(spec: TaskSpec | undefined, labels: Labels | undefined): number {
-  const graceMs = (spec?.ContainerSpec?.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS) / 1e6
+/** The time that a task has for its drain, its hooks and its grace period, which `seconds` replaces. */
+export function stopMs(spec: TaskSpec | undefined, labels: Labels | undefined, seconds?: number): number {
+  const graceMs =
+    seconds !== undefined ? seconds * 1000 : (spec?.ContainerSpec?.StopGracePeriod ?? DEFAULT_STOP_GRACE_NS) / 1e6
   return graceMs + drainTimeMs(labels) + hookTimeMs(labels, ['pre_stop'])
 }
 

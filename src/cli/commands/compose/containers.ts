@@ -1,17 +1,17 @@
 // Finds the containers of a project's services, on all nodes.
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import { oneOffName } from '../../../api/hooks/step-job.ts'
-import { isRunService, isRunServiceOf } from '../../../api/projects/run-service.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'
+import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
-import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
-import { deployedServices } from './services.ts'
+import { plannedFilters } from '../stack/stack-objects.ts'
+import { oneOffJobs } from './helper-services.ts'
+import { deployedServices, type Selection } from './services.ts'
 
 export interface ProjectContainer {
   /** of its service, without the stack's name */
@@ -37,10 +37,13 @@ export async function projectContainers(
   flags: Flags,
   names: readonly string[],
 ): Promise<readonly ProjectContainer[]> {
-  const { stack, services } = await deployedServices(context, flags, names)
+  return await selectedContainers(context, await deployedServices(context, flags, names, 'project'))
+}
+
+export async function selectedContainers(context: Context, selection: Selection): Promise<readonly ProjectContainer[]> {
+  const { stack, services, keys, all } = selection
   const client = await context.client()
-  const [all, tasks, nodes] = await Promise.all([
-    stackServices(client, stack),
+  const [tasks, nodes] = await Promise.all([
     client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) }),
     client.json<readonly NodeJson[]>('GET', '/nodes'),
   ])
@@ -53,12 +56,12 @@ export async function projectContainers(
         return { key, name, path, task, node, isRunning: isRunning(task), isOneOff }
       })
       .sort((a, b) => (a.task.Slot ?? 0) - (b.task.Slot ?? 0) || compareText(a.name, b.name))
-  return services
-    .filter(({ service }) => !isRunService(service.Spec))
-    .flatMap(({ key, service }) => [
-      ...containersOf(key, service, false),
-      ...oneOffsOf(service, all).flatMap((job) => containersOf(key, job, true).filter((one) => one.isRunning)),
-    ])
+  return keys.flatMap((key) => [
+    ...services.filter((one) => one.key === key).flatMap(({ service }) => containersOf(key, service, false)),
+    ...oneOffJobs(scopedName(stack, key), all).flatMap((job) =>
+      containersOf(key, job, true).filter((one) => one.isRunning),
+    ),
+  ])
 }
 
 /** Names the container in the error of `work`. @throws {CliError} at once if its node is down */
@@ -86,13 +89,4 @@ function latest(tasks: readonly TaskJson[]): readonly TaskJson[] {
     const wanted = own.filter((task) => isRunning(task) && !isTerminal(task.DesiredState))
     return wanted.length > 0 ? wanted : own.slice(0, 1)
   })
-}
-
-/** `compose run` starts its command from the service itself, or from a temporary one. */
-function oneOffsOf({ Spec: { Name = '' } }: ServiceJson, all: readonly ServiceJson[]): readonly ServiceJson[] {
-  const temporary = all
-    .filter(({ Spec }) => isRunService(Spec))
-    .map(({ Spec }) => Spec.Name ?? '')
-    .filter((name) => isRunServiceOf(name, Name))
-  return all.filter(({ ID, Spec }) => [Name, ...temporary].some((name) => Spec.Name === oneOffName(name, ID)))
 }

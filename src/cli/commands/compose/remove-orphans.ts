@@ -1,34 +1,32 @@
 // `--remove-orphans` of `swarmctl compose`.
 
-import { validKey } from '../../../api/projects/compose-key.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { Context } from '../../command.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { scopedName } from '../../compose/names.ts'
 import type { Flags } from '../../line/flags.ts'
-import { removeEach, stackServices } from '../stack/stack-objects.ts'
-import { findProject } from '../up/find-project.ts'
-import { orphans } from '../up/selection.ts'
-import { wholeModel } from './services.ts'
+import { removeAndWait } from '../stack/remove-part.ts'
+import { stackServices } from '../stack/stack-objects.ts'
+import { findProject, projectName } from '../up/find-project.ts'
+import { orphanKeys, type Selection } from './services.ts'
+import { stopSeconds } from './stop-seconds.ts'
 
-/** As in Compose, orphans are removed first, so that a renamed service never runs twice. Services of other profiles stay. */
-export async function removeOrphans(context: Context, flags: Flags): Promise<void> {
+/** The flag wins over the variable, also with the value `false`. */
+export function wantsOrphansRemoved(flags: Flags, { project }: Pick<Selection, 'project'>): boolean {
+  return flags.changed('remove-orphans') ? flags.on('remove-orphans') : project?.isOn('COMPOSE_REMOVE_ORPHANS') === true
+}
+
+/** The services that no profile of the files has; none unless the user wants them removed. */
+export async function orphansToRemove(context: Context, flags: Flags): Promise<readonly ServiceJson[]> {
   const project = await findProject(context, flags)
-  if (!flags.on('remove-orphans') && !project.isOn('COMPOSE_REMOVE_ORPHANS')) return
+  if (!wantsOrphansRemoved(flags, { project })) return []
   const { name: stack } = project
-  const client = await context.client()
-  const model = wholeModel(project)
-  const services = new Map([...model.services].map(([key, one]) => [validKey(stack, key), one]))
-  const current = await stackServices(client, stack)
-  const names = orphans(
-    stack,
-    { ...model, services },
-    current.map(({ Spec }) => Spec),
-  )
-  if (
-    !(await removeEach(
-      context,
-      client,
-      names.map((name) => ({ kind: 'service', id: name, name })),
-    ))
-  )
-    throw new CliError('failed to remove some services')
+  const all = await stackServices(await context.client(), stack)
+  const names = orphanKeys({ stack, all, project }).map((key) => scopedName(stack, key))
+  return all.filter(({ Spec }) => names.includes(Spec.Name ?? ''))
+}
+
+/** As in Compose, orphans end first, so that a renamed service never runs twice. */
+export async function removeOrphans(context: Context, flags: Flags): Promise<void> {
+  const orphans = await orphansToRemove(context, flags)
+  if (orphans.length > 0) await removeAndWait(context, await projectName(context, flags), orphans, stopSeconds(flags))
 }

@@ -1,26 +1,23 @@
 // `swarmctl compose rm`.
 
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
-import { anonymousVolume } from '../../../api/volumes/project-names.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
-import { scopedName } from '../../compose/names.ts'
-import { restrictedRole } from '../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { confirm } from '../../prompts.ts'
 import { plannedFilters, removeServices } from '../stack/stack-objects.ts'
-import { removeVolumes } from './down.ts'
+import { anonymousOf, type IsDoomed } from './doomed-volumes.ts'
 import { isUnconfirmed } from './is-unconfirmed.ts'
-import { deployedServices, type ProjectService } from './services.ts'
+import { removeVolumes, requireVolumeRights } from './remove-volumes.ts'
+import { deployedServices } from './services.ts'
 import { stopInOrder } from './stop.ts'
 
 const RETRY = { everyMs: 1_000, withinMs: 10_000 }
 
 export async function rm(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
-  if (flags.on('volumes') && (await restrictedRole(client)))
-    throw new CliError('only an admin may remove volumes, so nothing is removed: leave out --volumes')
+  if (flags.on('volumes')) await requireVolumeRights(context)
   const { stack, services } = await deployedServices(context, flags, names)
   const doomed = services.filter(({ service }) => flags.on('stop') || service.StoppedAt)
   if (doomed.length === 0) return void context.stderr.write('No stopped containers\n')
@@ -30,7 +27,15 @@ export async function rm(context: Context, flags: Flags, names: readonly string[
   if (!flags.on('force') && !(await confirm(context, question))) return
   if (flags.on('stop')) await stopInOrder(context, stack, chosen)
   if (!(await removeServices(context, client, chosen))) throw new CliError('failed to remove some services')
-  if (flags.on('volumes')) await removeWhenFree(context, isAnonymousOf(stack, doomed))
+  if (flags.on('volumes'))
+    await removeWhenFree(
+      context,
+      anonymousOf(
+        stack,
+        doomed.map(({ key }) => key),
+        doomed,
+      ),
+    )
 }
 
 async function warnOfUnconfirmed(context: Context, stack: string, services: readonly ServiceJson[]): Promise<void> {
@@ -49,21 +54,11 @@ async function warnOfUnconfirmed(context: Context, stack: string, services: read
 }
 
 /** The containers of ended tasks hold a volume until their node has removed them, and no answer tells when that is. */
-async function removeWhenFree(context: Context, isDoomed: (volume: string) => boolean): Promise<void> {
+async function removeWhenFree(context: Context, isDoomed: IsDoomed): Promise<void> {
   const attempt = async (): Promise<true> => {
     await removeVolumes(context, isDoomed)
     return true
   }
   const signal = context.interrupted()
   if (!(await poll(context.clock, { ...RETRY, signal }, () => attempt().catch(ignoreCliError)))) await attempt()
-}
-
-/** The mounts decide, because the name of one service's volume may begin like that of another's. */
-function isAnonymousOf(stack: string, services: readonly ProjectService[]): (volume: string) => boolean {
-  const templates = services.flatMap(({ key, service }) =>
-    (service.Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Source, Target = '' }) =>
-      Source === scopedName(stack, anonymousVolume(key, Target)) ? Source : [],
-    ),
-  )
-  return (volume) => templates.includes(volume.replace(/\.\d+$/, '.{{.Task.Slot}}'))
 }

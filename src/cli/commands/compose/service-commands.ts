@@ -9,6 +9,7 @@ import { accepted, buildFlag, composeCommand, each, noDepsFlag, pullFlag, SERVIC
 export const AS_ONE_OFF = `run the service whose end you wait for with \`${PROGRAM} compose run\``
 const ITS_LOGS = `add -d, and follow the services that you want with \`${PROGRAM} compose logs -f\``
 
+const orphansFlag = switchFlag('remove-orphans', 'Remove the services that the files do not have')
 const timeoutFlag: Flag = {
   name: 'timeout',
   short: 't',
@@ -24,8 +25,9 @@ export const serviceCommands: readonly Command[] = [
     examples: '  swarmctl compose down\n  swarmctl compose down -v    # the data of mounted folders stays',
     flags: [
       switchFlag('volumes', 'Delete the named and anonymous volumes too', 'v'),
+      orphansFlag,
       timeoutFlag,
-      ...accepted('remove-orphans'),
+      ...accepted('volume'),
     ],
     instead: {
       'rmi=': 'leave it out, because nodes clean up unused images by themselves',
@@ -39,7 +41,7 @@ export const serviceCommands: readonly Command[] = [
     examples: '  swarmctl compose kill web\n  swarmctl compose kill -s HUP web',
     flags: [
       { name: 'signal', short: 's', type: textType, help: 'Signal to send (default: SIGKILL)' },
-      ...accepted('remove-orphans'),
+      switchFlag('remove-orphans', 'Also kill the services of other files and profiles'),
     ],
     run: async (...given) => (await import('./kill.ts')).kill(...given),
   }),
@@ -48,7 +50,7 @@ export const serviceCommands: readonly Command[] = [
     name: 'restart',
     summary: 'Replace the containers of the services with new ones',
     examples: '  swarmctl compose restart web',
-    flags: [timeoutFlag, ...accepted('no-deps')],
+    flags: [timeoutFlag, switchFlag('no-deps', 'Leave out the services that restart with these')],
     run: async (...given) => (await import('./restart.ts')).restart(...given),
   }),
   composeCommand({
@@ -97,7 +99,7 @@ export const serviceCommands: readonly Command[] = [
       noDepsFlag,
       switchFlag('no-recreate', 'Leave deployed services as they are'),
       pullFlag,
-      switchFlag('remove-orphans', 'Remove services that the file no longer has'),
+      orphansFlag,
       { name: 'scale', type: listType, help: 'Run SERVICE=NUM replicas' },
       timeoutFlag,
       switchFlag('wait', 'The same as --detach'),

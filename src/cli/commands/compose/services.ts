@@ -1,17 +1,20 @@
-// Finds the deployed services of a project by their names in its Compose file.
+// The one rule that selects the deployed services on which a command of `swarmctl compose` acts.
 
 import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
+import { isRunService, ownerOfRunService } from '../../../api/projects/run-service.ts'
 import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
 import type { Context } from '../../command.ts'
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { serviceNames } from '../../compose/service-names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { requireVisible } from '../stack/require-visible.ts'
 import { stackServices } from '../stack/stack-objects.ts'
-import { type FoundProject, findProject, projectName } from '../up/find-project.ts'
+import { type FoundProject, givenProject, nearProject } from '../up/find-project.ts'
 
 export interface ProjectService {
   /** without the stack's name */
@@ -19,30 +22,75 @@ export interface ProjectService {
   readonly service: ServiceJson
 }
 
+/**
+ * What a command takes if the user names no service: the files' services with an `active` profile or none, those of all their `profiles`,
+ * or the whole deployed `project`. If the user has given a project's name and no file, each takes the whole project.
+ */
+export type Scope = 'active' | 'profiles' | 'project'
+
+export interface Selection {
+  readonly stack: string
+  /** the selected services that are deployed */
+  readonly services: readonly ProjectService[]
+  /** the keys of all selected services. One that is not deployed may still have containers of `compose run`. */
+  readonly keys: readonly string[]
+  /** all that the stack has, with the jobs of one-off commands and steps */
+  readonly all: readonly ServiceJson[]
+  /** undefined if the user has given only the project's name */
+  readonly project: FoundProject | undefined
+}
+
 /** With the services of all profiles. */
 export function wholeModel({ files, settings }: FoundProject): ComposeModel {
-  return loadCompose(files, { ...settings, profiles: ['*'] }).model
+  return loadCompose(files, { ...settings, profiles: ['*'], skipsEnvFiles: true }).model
 }
 
 /**
- * @param names empty: all. A service of the file that is not deployed is left out.
- * @throws {CliError} for a name that the project does not have
+ * @param names empty: those of `scope`. A name selects its service whichever file or profile has it.
+ * @throws {CliError} for a name that the project does not have, and for a project that the user may not see
  */
 export async function deployedServices(
   context: Context,
   flags: Flags,
   names: readonly string[],
-): Promise<{ readonly stack: string; readonly services: readonly ProjectService[] }> {
-  const stack = await projectName(context, flags)
-  const all = (await stackServices(await context.client(), stack))
+  scope: Scope = 'active',
+): Promise<Selection> {
+  const { name: stack, project } = await givenProject(context, flags)
+  const client = await context.client()
+  const all = await stackServices(client, stack)
+  if (all.length === 0) await requireVisible(client, stack)
+  const deployed = deployedKeys(stack, all)
+  const absent = names.filter((name) => !deployed.includes(validKey(stack, name)))
+  if (absent.length > 0) requireKnown(absent, project ?? (await nearProject(context, flags)))
+  const meant = names.length > 0 ? names : project && scope !== 'project' ? namesOf(project, scope) : deployed
+  const keys = [...new Set(meant.map((name) => validKey(stack, name)))].sort(compareText)
+  const services = keys.flatMap((key) => {
+    const service = all.find(({ Spec }) => Spec.Name === `${stack}_${key}`)
+    return service ? { key, service } : []
+  })
+  return { stack, services, keys, all, project }
+}
+
+/** The keys of the deployed services that no profile of the given files has. */
+export function orphanKeys({ stack, all, project }: Pick<Selection, 'stack' | 'all' | 'project'>): readonly string[] {
+  const known = project && namesOf(project, 'profiles').map((name) => validKey(stack, name))
+  return deployedKeys(stack, all).filter((key) => known && !known.includes(key))
+}
+
+function namesOf({ files, settings }: FoundProject, scope: Exclude<Scope, 'project'>): readonly string[] {
+  const { active, all } = serviceNames(files, settings)
+  return scope === 'active' ? active : all
+}
+
+function deployedKeys(stack: string, all: readonly ServiceJson[]): readonly string[] {
+  const names = all
     .filter(({ Spec }) => !isStandInName(Spec.Name ?? ''))
-    .map((service) => ({ key: (service.Spec.Name ?? '').slice(stack.length + 1), service }))
-    .sort((a, b) => compareText(a.key, b.key))
-  const absent = names.filter((name) => !all.some(({ key }) => key === validKey(stack, name)))
-  const known = absent.length > 0 ? wholeModel(await findProject(context, flags)).services : undefined
-  const unknown = absent.find((name) => !known?.has(name))
-  if (unknown !== undefined)
-    throw new CliError(`no such service: ${unknown}${didYouMean(unknown, known?.keys() ?? [])}`)
-  const keys = names.map((name) => validKey(stack, name))
-  return { stack, services: all.filter(({ key }) => keys.length === 0 || keys.includes(key)) }
+    .map(({ Spec }) => (isRunService(Spec) ? ownerOfRunService(Spec.Name ?? '') : (Spec.Name ?? '')))
+  return [...new Set(names.map((name) => name.slice(stack.length + 1)))].sort(compareText)
+}
+
+function requireKnown(names: readonly string[], project: FoundProject | undefined): void {
+  const known = project ? namesOf(project, 'profiles') : []
+  const unknown = names.find((name) => !known.includes(name))
+  if (unknown !== undefined) throw new CliError(`no such service: ${unknown}${didYouMean(unknown, known)}`)
 }

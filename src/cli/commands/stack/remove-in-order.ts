@@ -13,6 +13,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { stopMs, tasksLeft } from '../wait-for-stop.ts'
+import { giveTime } from './give-time.ts'
 import { plannedFilters, removeServices, stackServices } from './stack-objects.ts'
 
 const POLL_MS = 200
@@ -28,10 +29,16 @@ interface Stopping {
 
 /**
  * After Ctrl-C, removes the remaining services at once. Does not wait for the tasks of the last services.
+ * @param seconds replaces the tasks' grace period
  * @returns false if a service could not be removed
  * @throws {CliError} if somebody deploys a removed service again, which then needs the remaining ones
  */
-export async function removeInOrder(context: Context, stack: string, services: readonly Removable[]): Promise<boolean> {
+export async function removeInOrder(
+  context: Context,
+  stack: string,
+  services: readonly ServiceJson[],
+  seconds?: number,
+): Promise<boolean> {
   const client = await context.client()
   const interrupted = context.interrupted()
   const reader = new RetryingReader(context.clock)
@@ -47,7 +54,9 @@ export async function removeInOrder(context: Context, stack: string, services: r
   for (;;) {
     const users = interrupted.aborted ? [] : [...left, ...stopping.map(({ service }) => service)]
     const needed = new Set(users.flatMap(needs))
-    for (const service of left.filter((one) => !needed.has(one))) {
+    const due = left.filter((one) => !needed.has(one))
+    if (seconds !== undefined) await giveTime(context, stack, due, seconds)
+    for (const service of due) {
       // The tasks of a service that stays would never end.
       if (!(await removeServices(context, client, [service]))) isComplete = false
       else if (needs(service).length > 0) stopping = [...stopping, begin(service)]
@@ -63,7 +72,7 @@ export async function removeInOrder(context: Context, stack: string, services: r
     const count = stopping.length
     if (reading) {
       refuseIfDeployed(watched, left, reading.current)
-      stopping = stopping.filter((one) => isAwaited(context, one, reading.tasks, needs(one.service)))
+      stopping = stopping.filter((one) => isAwaited(context, one, reading.tasks, needs(one.service), seconds))
     }
     if (stopping.length === count) await sleep(context.clock, POLL_MS, interrupted)
   }
@@ -101,10 +110,11 @@ function isAwaited(
   stopping: Stopping,
   tasks: readonly TaskJson[],
   needed: readonly Removable[],
+  seconds: number | undefined,
 ): boolean {
   const { ID, Spec } = stopping.service
   // During an update, a task may have another grace period than its service.
-  const times = tasks.filter(({ ServiceID }) => ServiceID === ID).map((task) => stopMs(task.Spec, Spec.Labels))
+  const times = tasks.filter(({ ServiceID }) => ServiceID === ID).map((task) => stopMs(task.Spec, Spec.Labels, seconds))
   const limitMs = times.reduce((most, one) => Math.max(most, one), 0)
   if (clock.nowMs() - stopping.sinceMs >= limitMs) return false
   if (!stopping.isAnnounced)

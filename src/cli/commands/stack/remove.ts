@@ -12,6 +12,7 @@ import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { StackReleases } from './release/stack-releases.ts'
 import { noteStillStopping, removeInOrder } from './remove-in-order.ts'
+import { requireVisible } from './require-visible.ts'
 import {
   checkStackName,
   plannedFilters,
@@ -47,10 +48,11 @@ export async function removeStacks(context: Context, flags: Flags, stacks: reado
   if (errors.length > 0) throw new CliError(errors.join('\n'))
 }
 
-/** `down`: like `stack rm`, but a service stops before those that it depends on. */
-export async function removeProject(context: Context, stack: string): Promise<void> {
+/** `down`: like `stack rm`, but a service stops before those that it depends on. @param seconds replaces the tasks' grace period */
+export async function removeProject(context: Context, stack: string, seconds?: number): Promise<void> {
   checkStackName(stack)
-  if (!(await removeStack(context, await context.client(), stack, 'in order'))) throw new CliError(failureText(stack))
+  if (!(await removeStack(context, await context.client(), stack, 'in order', seconds)))
+    throw new CliError(failureText(stack))
 }
 
 function failureText(stack: string): string {
@@ -58,7 +60,13 @@ function failureText(stack: string): string {
 }
 
 /** Removes all objects of the stack and prints errors. @returns false if an object could not be removed */
-async function removeStack(context: Context, client: ApiClient, stack: string, manner: Manner): Promise<boolean> {
+async function removeStack(
+  context: Context,
+  client: ApiClient,
+  stack: string,
+  manner: Manner,
+  seconds?: number,
+): Promise<boolean> {
   // The releases are removed first, because a running release would create services again.
   const releases = new StackReleases(client, context.clock, stack)
   await releases.remove()
@@ -69,11 +77,12 @@ async function removeStack(context: Context, client: ApiClient, stack: string, m
   const secrets = await stackSecrets(client, stack)
   const configs = await stackConfigs(client, stack)
   if (services.length + networks.length + secrets.length + configs.length === 0) {
+    await requireVisible(client, stack)
     context.stderr.write(`Nothing found in stack: ${stack}\n`)
     return true
   }
   const areServicesGone = await (manner === 'in order'
-    ? removeInOrder(context, stack, services)
+    ? removeInOrder(context, stack, services, seconds)
     : removeServices(context, client, services))
   // The leader has recorded the services that waited for their turn as a new release.
   if (manner === 'in order') await releases.remove()
@@ -87,7 +96,7 @@ async function removeStack(context: Context, client: ApiClient, stack: string, m
   const held = await removeNetworks(context, client, networks, !waits)
   if (!waits) return held.length === 0 && isComplete
   const display = new ProgressDisplay(context.stdout)
-  const end = await waitForStop(context, { of: 'stack', services, filters: plannedFilters(stack) }, display)
+  const end = await waitForStop(context, { of: 'stack', services, filters: plannedFilters(stack), seconds }, display)
   if (end.kind === 'stuck') context.stderr.write(`${end.message}\n`)
   const left = await removeNetworks(context, client, held, true)
   if (end.kind !== 'interrupted') await freeNames(client, networks)
@@ -99,7 +108,7 @@ async function removeStack(context: Context, client: ApiClient, stack: string, m
  * Has the nodes free the names of the removed networks, so that Docker Compose can start next. A failure, as with an older manager, is
  * ignored: the nodes then free the names a little later.
  */
-async function freeNames(client: ApiClient, networks: readonly Removal[]): Promise<void> {
+export async function freeNames(client: ApiClient, networks: readonly Removal[]): Promise<void> {
   if (networks.length === 0) return
   const query = { ids: networks.map(({ id }) => id).join(',') }
   await client.text('DELETE', '/swarmd/network-leftovers', { query }).catch(ignoreCliError)
@@ -109,7 +118,7 @@ async function freeNames(client: ApiClient, networks: readonly Removal[]): Promi
  * Hands each shared secret or config over to another stack that declares it.
  * @returns the others, which are to be removed
  */
-async function unshared(
+export async function unshared(
   context: Context,
   client: ApiClient,
   kind: 'secret' | 'config',

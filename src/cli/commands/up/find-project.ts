@@ -27,6 +27,12 @@ export interface FoundProject {
   readonly settings: LoadSettings
 }
 
+export interface GivenProject {
+  readonly name: string
+  /** undefined if the user has given only the name */
+  readonly project: FoundProject | undefined
+}
+
 /** In Compose's order of preference. */
 const FILE_NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 const OVERRIDE_NAMES = [
@@ -45,13 +51,14 @@ export async function findProject(
   flags: Flags,
   services: readonly string[] = [],
 ): Promise<FoundProject> {
-  const given = flags.text('project-directory')
-  const start = resolve(given)
+  const start = startOf(flags)
   const inStart = { directory: start, environment: context.environment, isProject: true }
-  const names = flags.changed('file')
-    ? flags.list('file')
-    : fileNames(start, variables({ ...inStart, envFiles: envFiles(context, flags, [start]) }, new StackSize()))
-  const directory = given === '' ? projectDirectory(names) : start
+  const names = namedFiles(context, flags) ?? nearestFiles(start)
+  if (!names)
+    throw new CliError(
+      `no compose.yaml or docker-compose.yml is in ${start} or above it: change to the project's folder, or name the file with --file`,
+    )
+  const directory = flags.text('project-directory') === '' ? projectDirectory(names) : start
   const files = await readComposeFiles(context, names)
   // The `.env` that has named the files also sets their variables, and takes precedence over the one beside them.
   const folders = flags.changed('file') ? [directory] : [...new Set([directory, start])]
@@ -78,10 +85,44 @@ function isTrue(text = ''): boolean {
   return /^(1|t|true|y)$/i.test(text.trim())
 }
 
-/** With --project-name, no file is needed. @throws {CliError} */
+/**
+ * For commands about a deployed project. As in Compose, --project-name reads only a file that the user has named, and COMPOSE_PROJECT_NAME
+ * needs none.
+ * @throws {CliError}
+ */
+export async function givenProject(context: Context, flags: Flags): Promise<GivenProject> {
+  const name = namedFiles(context, flags) ? undefined : nameWithoutFile(context, flags)
+  if (name) return { name: checkedName(name), project: undefined }
+  const project = await findProject(context, flags)
+  return { name: project.name, project }
+}
+
+/** The project of the files that `up` would read here, if there are any. @throws {CliError} */
+export async function nearProject(context: Context, flags: Flags): Promise<FoundProject | undefined> {
+  const names = namedFiles(context, flags) ?? nearestFiles(startOf(flags))
+  return names && (await findProject(context, flags))
+}
+
+/** With --project-name, no file is read. @throws {CliError} */
 export async function projectName(context: Context, flags: Flags): Promise<string> {
   const given = flags.text('project-name')
-  return given === '' ? (await findProject(context, flags)).name : checkedName(given)
+  return given === '' ? (await givenProject(context, flags)).name : checkedName(given)
+}
+
+function nameWithoutFile(context: Context, flags: Flags): string | undefined {
+  if (flags.text('project-name')) return flags.text('project-name')
+  return nearestFiles(startOf(flags)) ? undefined : firstVariables(context, flags)('COMPOSE_PROJECT_NAME')
+}
+
+function startOf(flags: Flags): string {
+  return resolve(flags.text('project-directory'))
+}
+
+/** The variables that are known before the files are. */
+function firstVariables(context: Context, flags: Flags): Lookup {
+  const directory = startOf(flags)
+  const settings = { directory, environment: context.environment, isProject: true }
+  return variables({ ...settings, envFiles: envFiles(context, flags, [directory]) }, new StackSize())
 }
 
 function checkedName(name: string): string {
@@ -104,9 +145,14 @@ export function normalized(name: string): string {
     .replace(/^[_-]+/, '')
 }
 
-function fileNames(workingDirectory: string, lookup: Lookup): readonly string[] {
+function namedFiles(context: Context, flags: Flags): readonly string[] | undefined {
+  if (flags.changed('file')) return flags.list('file')
+  const lookup = firstVariables(context, flags)
   const listed = (lookup('COMPOSE_FILE') ?? '').split(lookup('COMPOSE_PATH_SEPARATOR') || delimiter).filter(Boolean)
-  if (listed.length > 0) return listed
+  return listed.length > 0 ? listed : undefined
+}
+
+function nearestFiles(workingDirectory: string): readonly string[] | undefined {
   for (let folder = workingDirectory; ; folder = dirname(folder)) {
     const firstOf = (names: readonly string[]): readonly string[] =>
       names
@@ -115,11 +161,7 @@ function fileNames(workingDirectory: string, lookup: Lookup): readonly string[] 
         .slice(0, 1)
     const main = firstOf(FILE_NAMES)
     if (main.length > 0) return [...main, ...firstOf(OVERRIDE_NAMES)].map((path) => relative(process.cwd(), path))
-    if (folder === dirname(folder)) {
-      throw new CliError(
-        `no compose.yaml or docker-compose.yml is in ${workingDirectory} or above it: change to the project's folder, or name the file with --file`,
-      )
-    }
+    if (folder === dirname(folder)) return undefined
   }
 }
 
