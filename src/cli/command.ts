@@ -40,8 +40,15 @@ export interface Command {
 export interface Context {
   readonly environment: Environment
   readonly stdin: Readable & { readonly isTTY?: boolean }
+  /** Nothing changes what is written here. */
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number; readonly rows?: number }
+  /** Strings go through `pasteable`, as does the message of a CliError. Write the output of other programs as a Buffer. */
   readonly stderr: Writable & { readonly isTTY?: boolean }
+  /**
+   * Adds the user's flags that select the cluster and the project to each command that `text` suggests. Call it for a message on `stdout`,
+   * also for one that a daemon has worded, but never for data.
+   */
+  readonly pasteable: (text: string) => string
   readonly clock: Clock
   readonly config: DockerConfig
   /** The flags before the name of the command. */

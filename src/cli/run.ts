@@ -2,6 +2,7 @@
 
 import { LOCAL_DOCKER } from '../api/rbac/local-docker.ts'
 import { errorCode } from '../lib/errors.ts'
+import { shellText } from '../lib/text/shell-text.ts'
 import { shortMessage } from '../lib/text/short-message.ts'
 import { suggestionList, suggestions } from '../lib/text/suggest.ts'
 import { type Clock, SystemClock } from '../lib/time/clock.ts'
@@ -12,10 +13,11 @@ import { ApiClient, compareVersions } from './docker/client.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
 import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './help.ts'
 import { CliError } from './line/cli-error.ts'
-import { type Environment, type Flags, globalFlags } from './line/flags.ts'
+import { type Environment, Flags, globalFlags } from './line/flags.ts'
 import { Interruption } from './line/interruption.ts'
 import { FlagError, type Parsed, parse } from './line/parse.ts'
 import { PROGRAM } from './line/program.ts'
+import { clusterWords, type Invocation, pasteable, pasteableStream } from './pasteable.ts'
 import { findCommand, groups, topCommands } from './registry.ts'
 
 export interface Streams {
@@ -30,6 +32,11 @@ export interface Streams {
   readonly clock?: Clock
 }
 
+/** Where the error goes. Errors about the command line itself quote it, so only those of a command that has begun are made pasteable. */
+interface Errors {
+  stderr: Context['stderr']
+}
+
 /** Docker's exit code for a wrong flag. */
 const BAD_FLAG = 125
 
@@ -41,13 +48,14 @@ const STREAM_CUT = 'the connection to the daemon was lost, or your rights have c
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
 export async function run(words: readonly string[], environment: Environment, streams: Streams): Promise<number> {
   const interruption = new Interruption(streams.clock ?? new SystemClock())
+  const errors: Errors = { stderr: streams.stderr }
   try {
-    await execute(words, environment, streams, interruption)
+    await execute(words, environment, streams, interruption, errors)
     return interruption.exitCode(0)
   } catch (thrown) {
     const error = errorCode(thrown) === 'ECONNRESET' ? new CliError(STREAM_CUT) : thrown
     if (!(error instanceof CliError)) throw error
-    if (error.message !== '') streams.stderr.write(`${shortMessage(error.message)}\n`)
+    if (error.message !== '') errors.stderr.write(`${shortMessage(error.message)}\n`)
     return interruption.exitCode(error.exitCode)
   } finally {
     interruption.close()
@@ -59,6 +67,7 @@ async function execute(
   environment: Environment,
   streams: Streams,
   interruption: Interruption,
+  errors: Errors,
 ): Promise<void> {
   const globals = withUsage(
     () => parse(words, globalFlags, environment, { stopAtOperand: true }),
@@ -69,16 +78,17 @@ async function execute(
   if (globals.helpWanted) return void streams.stdout.write(rootHelp())
   if (globals.flags.on('version')) return void streams.stdout.write(`${PROGRAM} version ${VERSION}\n`)
   if (first === undefined) return void streams.stderr.write(rootHelp())
-  if (first === 'help') return await help(rest, streams)
+  if (first === 'help') return await help(rest, globals.flags, streams)
   // Accepted and ignored, because the scripts of released packages call `__cache`.
   if (first === '__cache') return
   if (first === '__manual') return void streams.stdout.write(await manual())
   if (first === '__complete') {
     const { complete } = await import('./complete.ts')
-    const contextOf = (flags: Flags) => makeContext(PROGRAM, flags, environment, streams, interruption)
+    const contextOf = (flags: Flags) =>
+      makeContext(PROGRAM, { globals: flags, name: first, flags }, environment, streams, interruption)
     return void streams.stdout.write(await complete(rest, contextOf))
   }
-  const found = await find(first, rest)
+  const found = await find(first, rest, globals.flags)
   if (found.kind === 'group') return void streams[found.helpWanted ? 'stdout' : 'stderr'].write(found.help)
   const { command, path, commandWords } = found
   const commandPath = [PROGRAM, ...path].join(' ')
@@ -92,7 +102,9 @@ async function execute(
   if (command.helpWithoutFlags && flags.names().length === 0) {
     return void streams.stdout.write(commandHelp(commandPath, command))
   }
-  const context = makeContext(commandPath, globals.flags, environment, streams, interruption)
+  const given = { globals: globals.flags, name: first, flags }
+  const context = makeContext(commandPath, given, environment, streams, interruption)
+  errors.stderr = context.stderr
   await checkVersions(command, flags, context)
   await command.run(context, flags, operands)
 }
@@ -109,14 +121,20 @@ type Found =
 
 /**
  * Finds the command or group that the words name.
+ * @param ofGroup the flags between the names of a group and its command
  * @throws {CliError} if there is no such command; the message suggests similar names
  */
-async function find(first: string, rest: readonly string[]): Promise<Found> {
+async function find(
+  first: string,
+  rest: readonly string[],
+  globals: Flags,
+  ofGroup = new Flags(new Map()),
+): Promise<Found> {
   const words = [first, ...rest]
   const found = await findCommand(words)
   if (found.kind === 'command') return { ...found, commandWords: words.slice(found.path.length) }
   if (found.kind === 'nothing') {
-    const hint = engineHint(first, rest) ?? (await commandHint(first))
+    const hint = engineHint(first, rest, globals) ?? (await commandHint(first))
     throw new CliError(
       `${PROGRAM}: unknown command: ${PROGRAM} ${first}${hint}\n\nRun '${PROGRAM} --help' for more information`,
     )
@@ -135,20 +153,21 @@ async function find(first: string, rest: readonly string[]): Promise<Found> {
     const [name, ...others] = operands
     if (helpWanted || name === undefined) return { kind: 'group', help: groupHelp(group, commands, own), helpWanted }
     const passed = flags.names().flatMap((flag) => flags.list(flag).map((value) => `--${flag}=${value}`))
-    if (passed.length > 0) return await find(first, [name, ...passed, ...others])
+    if (passed.length > 0) return await find(first, [name, ...passed, ...others], globals, flags)
   }
   const advice = Object.entries((await group.loadAdvice?.()) ?? {}).find(([name]) => name === second)?.[1]
-  if (advice) throw new CliError(`${groupPath} has no command ${second}: ${advice}`)
-  const hint = engineHint(first, rest) ?? commandsNear(second, commands)
+  const given = { globals, name: first, flags: ofGroup }
+  if (advice) throw new CliError(`${groupPath} has no command ${second}: ${pasteable(advice, given)}`)
+  const hint = engineHint(first, rest, globals) ?? commandsNear(second, commands)
   throw new CliError(
     `${PROGRAM}: unknown command: ${groupPath} ${second}${hint}\n\nUsage:  ${groupPath}\n\nRun '${groupPath} --help' for more information`,
   )
 }
 
-async function help(words: readonly string[], streams: Streams): Promise<void> {
+async function help(words: readonly string[], globals: Flags, streams: Streams): Promise<void> {
   const [first, ...rest] = words
   if (first === undefined) return void streams.stdout.write(rootHelp())
-  const found = await find(first, rest)
+  const found = await find(first, rest, globals)
   streams.stdout.write(
     found.kind === 'group' ? found.help : commandHelp([PROGRAM, ...found.path].join(' '), found.command),
   )
@@ -168,14 +187,15 @@ const CONTAINER_COMMANDS = new Set(
   'attach container cp diff export inspect kill pause port restart stats stop top wait'.split(' '),
 )
 
-function engineHint(first: string, rest: readonly string[]): string | undefined {
+function engineHint(first: string, rest: readonly string[], globals: Flags): string | undefined {
   if (!ENGINE_COMMANDS.has(first)) return undefined
   if (first === 'context')
     return `\n\nContexts of this machine are docker's:\n\t${['docker', first, ...rest].join(' ')}`
   if (first === 'login' || first === 'logout') {
     return `\n\n${PROGRAM} uses the logins of docker, or DOCKER_AUTH_CONFIG. This needs no daemon:\n\t${[LOCAL_DOCKER, first, ...rest].join(' ')}`
   }
-  const line = ['docker', '-H', `unix://${SWARMD_SOCKET}`, first, ...rest].join(' ')
+  const local = globals.changed('host', 'context') ? [] : ['-H', `unix://${SWARMD_SOCKET}`]
+  const line = shellText(['docker', ...local, ...clusterWords(globals), first, ...rest])
   const cluster = SWARMD_SOCKET.replace(/[^/]+$/, 'cluster.sock')
   const everywhere = CONTAINER_COMMANDS.has(first) ? `\nFor containers on all nodes, use unix://${cluster}.` : ''
   return `\n\nThis is a command of the Docker Engine. Run it through swarmd:\n\t${line}${everywhere}`
@@ -251,12 +271,14 @@ async function checkVersions(command: Command, flags: Flags, context: Context): 
 
 function makeContext(
   commandPath: string,
-  globals: Flags,
+  given: Invocation,
   environment: Environment,
   streams: Streams,
   interruption: Interruption,
 ): Context {
-  const warn = (text: string): void => void streams.stderr.write(`${text}\n`)
+  const { globals } = given
+  const stderr = pasteableStream(streams.stderr, given)
+  const warn = (text: string): void => void stderr.write(`${text}\n`)
   const config: DockerConfig = readDockerConfig(configDirectory(environment, globals.maybe('config')), warn)
   const address = resolveAddress(globals, environment, config)
   const as = globals.maybe('as')
@@ -274,7 +296,8 @@ function makeContext(
       return streams.stdin
     },
     stdout: streams.stdout,
-    stderr: streams.stderr,
+    stderr,
+    pasteable: (text) => pasteable(text, given),
     environment,
     config,
     globals,

@@ -142,7 +142,7 @@ export async function runDocker(
     child.stdin.on('error', () => {}).end(input)
     for (const stream of consume ? [child.stderr] : [child.stdout, child.stderr]) {
       stream.setEncoding('utf8').on('data', (text: string) => {
-        shown?.write(text)
+        shown?.write(Buffer.from(text))
         if (shown) return
         output = (output + text).slice(-KEPT_CHARACTERS)
         if (stream === child.stdout) stdout = (stdout + text).slice(-KEPT_CHARACTERS)

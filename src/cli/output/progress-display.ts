@@ -19,6 +19,7 @@ const DEFAULT_COLUMNS = 200
 
 export class ProgressDisplay {
   readonly #out: ProgressOutput
+  readonly #pasteable: (text: string) => string
   /** The line on which each id is shown, counted from the first line after the last message. */
   readonly #rows = new Map<string, number>()
   readonly #last = new Map<string, string>()
@@ -28,8 +29,10 @@ export class ProgressDisplay {
   #footerRows = 0
   #columns: number
 
-  constructor(out: ProgressOutput) {
+  /** @param pasteable see `Context.pasteable`; it lengthens lines, so it must come before they are measured */
+  constructor(out: ProgressOutput, pasteable = (text: string): string => text) {
     this.#out = out
+    this.#pasteable = pasteable
     this.#columns = columnsOf(out)
   }
 
@@ -40,14 +43,14 @@ export class ProgressDisplay {
       const isBar = ((line.current ?? 0) > 0 || (line.total ?? 0) > 0) && !line.summary
       if (isBar || this.#last.get(line.id) === line.action) return
       this.#last.set(line.id, line.action)
-      this.#out.write(`${line.id}: ${line.action}\n`)
+      this.#out.write(`${line.id}: ${this.#pasteable(line.action)}\n`)
       return
     }
     // If the terminal has become narrower, earlier lines are wrapped and can no longer be overwritten.
     const columns = columnsOf(this.#out)
     if (columns < this.#columns) this.#beginBelow()
     this.#columns = columns
-    const text = fitting(line.id, `${brief} ${this.#bar(line)}`, columns)
+    const text = fitting(line.id, `${this.#pasteable(brief)} ${this.#bar(line)}`, columns)
     let row = this.#rows.get(line.id)
     if (row !== undefined && this.#last.get(line.id) === text) return
     this.#last.set(line.id, text)
@@ -64,7 +67,8 @@ export class ProgressDisplay {
   }
 
   /** Shows text below all lines of a terminal, in place of the former text. What would scroll off the screen is left out. */
-  footer(lines: readonly string[]): void {
+  footer(given: readonly string[]): void {
+    const lines = given.length > 0 ? this.#pasteable(given.join('\n')).split('\n') : []
     const columns = columnsOf(this.#out)
     if (this.#footer.length > 0) this.#out.write(`\x1b[${rowsOf(this.#footer, columns)}A\r\x1b[J`)
     const room = (this.#out.rows || Number.POSITIVE_INFINITY) - 2
@@ -83,7 +87,7 @@ export class ProgressDisplay {
   message(text: string): void {
     this.footer([])
     this.#beginBelow()
-    this.#out.write(`${text}\n`)
+    this.#out.write(`${this.#pasteable(text)}\n`)
   }
 
   #beginBelow(): void {

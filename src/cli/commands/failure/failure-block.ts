@@ -8,6 +8,7 @@ import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import { portsText } from '../../../api/tasks/listening.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
+import { LOG_QUOTE } from '../../output/log-quote.ts'
 import { rowsOf, wrapWords } from '../../output/wrap.ts'
 import { logExcerpt } from './log-excerpt.ts'
 import { onlyFinishes, type ServiceState } from './service-state.ts'
@@ -37,13 +38,12 @@ export interface Block {
 /** Logs are shortened so that the block fits a small terminal. Causes never are. */
 const ROWS = 14
 const LEAST_LOG_ROWS = 3
-const QUOTE = '  | '
 const KILLED = 137
 
 export function blockLines({ findings, notes, states, next }: Block, columns: number): readonly string[] {
   const wrapped = (text: string): readonly string[] => wrapWords(text, columns)
   const quoted = (lines: readonly string[]): readonly string[] =>
-    lines.flatMap((line) => wrapWords(line, columns - QUOTE.length)).map((line) => QUOTE + line)
+    lines.flatMap((line) => wrapWords(line, columns - LOG_QUOTE.length)).map((line) => LOG_QUOTE + line)
   const end = [...notes.flatMap(wrapped), ...outcomeLines(states, next, columns)]
   const freeRows = ROWS - rowsOf([...findings.flatMap(({ cause }) => wrapped(cause)), ...end], columns)
   const logRows = Math.max(LEAST_LOG_ROWS, freeRows / Math.max(1, findings.filter(({ log }) => log.length > 0).length))

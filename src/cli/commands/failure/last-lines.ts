@@ -13,6 +13,7 @@ import { type ApiClient, DaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { frames } from '../../output/frames.ts'
+import { LOG_QUOTE } from '../../output/log-quote.ts'
 import { logExcerpt } from './log-excerpt.ts'
 
 const LINES = 10
@@ -44,8 +45,10 @@ export async function lastLines(context: Context, tasks: readonly FailedTask[], 
 /** The end of a task's log, safe to print on a terminal; empty if the user may not read it. */
 export async function taskLog(context: Context, id: string): Promise<readonly string[]> {
   const { log, isWithheld, isLate } = await read(context, id)
-  if (isWithheld) return [`(The log ${withheldText(id)})`]
-  return isLate && log === '' ? [`(The log did not arrive in time: ${logCommand(id)})`] : linesOf(log)
+  if (isWithheld) return [context.pasteable(`(The log ${withheldText(id)})`)]
+  return isLate && log === ''
+    ? [context.pasteable(`(The log did not arrive in time: ${logCommand(id)})`)]
+    : linesOf(log)
 }
 
 function withheldText(id: string): string {
@@ -71,7 +74,7 @@ async function report(context: Context, { id, name }: FailedTask, said: string):
   const lines = logExcerpt(linesOf(log), ({ length }) => length <= LINES)
   return [
     ...(said.includes(cause) ? [] : [`Cause of ${subject}: ${cause}`]),
-    ...(lines.length === 0 ? [] : [`Last lines of ${subject}:`, ...lines.map((line) => `  | ${line}`)]),
+    ...(lines.length === 0 ? [] : [`Last lines of ${subject}:`, ...lines.map((line) => LOG_QUOTE + line)]),
     ...(isWithheld ? [`The log of ${subject} ${withheldText(id)}`] : []),
   ]
 }
