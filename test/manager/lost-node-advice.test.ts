@@ -173,7 +173,7 @@ t.test('the waiting task, `why` and the restore say to remove a constraint that 
   await constrain(r, ['node.id==n1'], { [STACK_LABEL]: 'shop' })
   t.match(shown(r).Restore?.Advice, [/: change it in the Compose file and deploy that again, or remove it until/])
   await constrain(r, ['node.hostname==n1'], { [STACK_LABEL]: 'shop', [PROJECT_NODE_LABEL]: 'n1' })
-  t.match(shown(r).Restore?.Advice, [/`swarmctl up --node NODE`/])
+  t.match(shown(r).Restore?.Advice, [/`swarmctl up -p shop --node NODE`/])
 
   await constrain(r, [])
   await r.settle()

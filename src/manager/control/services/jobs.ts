@@ -3,6 +3,8 @@
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
+import { projectCommand } from '../../../api/projects/project-command.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { withEndedRun, withRun, withStartedRun } from '../../cron/run-history.ts'
 import { withoutWaiting, withState } from '../../cron/settle-due-times.ts'
@@ -34,7 +36,8 @@ export async function runJob(context: ControlContext, input: string, user: strin
     const { Name } = job.spec
     if (job.preStartOf) throw new CodedError('INVALID_ARGUMENT', `only a release runs ${Name}, a step of pre_start`)
     if (job.oneOff) throw new CodedError('INVALID_ARGUMENT', `${Name} is a one-off command: repeat \`swarmctl run\``)
-    if (job.stopped) throw new CodedError('CONFLICT', `${Name} is stopped: \`swarmctl compose start\` starts it`)
+    const compose = projectCommand('compose', job.spec.Labels?.[STACK_LABEL])
+    if (job.stopped) throw new CodedError('CONFLICT', `${Name} is stopped: \`${compose} start\` starts it`)
     const deployed = deployedRun(view, job, clock.wallMs())
     if (openRun(job) || (deployed && !deployed.outcome) || hasWorkingTask(view, job)) {
       const advice = job.schedule ? `job stop ${Name}\` ends it` : `service update --force ${Name}\` replaces it`

@@ -7,7 +7,9 @@ import { restartsText } from '../../../api/observe/own-restarts.ts'
 import { causeLine } from '../../../api/observe/task-cause.ts'
 import { replacesError, type TaskWait, waitText } from '../../../api/observe/task-wait.ts'
 import type { WhyJson, WhyWaitJson } from '../../../api/observe/why.ts'
+import { projectCommand } from '../../../api/projects/project-command.ts'
 import { externalHost } from '../../../api/services/external-host.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { hasEarlyTraffic } from '../../../api/tasks/early-health.ts'
 import { closedText, isClosed, listenWarning } from '../../../api/tasks/listening.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
@@ -141,7 +143,8 @@ function nowText(service: Service, tasks: readonly Task[], slots: readonly Evalu
   const update = updateStatus ? `; ${updateStatus.Message || updateStatus.State}` : ''
   const host = externalHost(service.spec)
   if (host) return `stands for ${host} outside the cluster`
-  if (service.stopped) return `stopped since ${service.stopped.since}; \`swarmctl compose start\` starts it${update}`
+  const compose = projectCommand('compose', service.spec.Labels?.[STACK_LABEL])
+  if (service.stopped) return `stopped since ${service.stopped.since}; \`${compose} start\` starts it${update}`
   if (isJob(service.spec)) {
     const iteration = service.jobStatus?.iteration ?? 0
     const done = tasks.filter(

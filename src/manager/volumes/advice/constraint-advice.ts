@@ -1,6 +1,7 @@
 // Says how to change a constraint that ties a service to a lost node. Until then, no other node takes a copy or backup of its volume. Pure.
 
 import type { Service, Volume } from '../../../api/objects.ts'
+import { projectCommand } from '../../../api/projects/project-command.ts'
 import { PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -36,7 +37,7 @@ function adviceFor({ spec: { Name = '', Labels = {} } }: Service, constraints: r
   const fact = `no other node meets the constraint ${constraints.join(' and ')} of ${Name}`
   const projectNode = Labels[PROJECT_NODE_LABEL]
   if (projectNode && constraints.includes(`node.hostname==${projectNode}`))
-    return `${fact}, which \`--node\` has set: run \`swarmctl up --node NODE\` in the project's folder, with another node`
+    return `${fact}, which \`--node\` has set: run \`${projectCommand('up', Labels[STACK_LABEL])} --node NODE\` in the project's folder, with another node`
   // The update cannot converge before the data is back, so the command must not wait for that.
   const removals = constraints.flatMap((constraint) => ['--constraint-rm', constraint])
   const command = shellText(['swarmctl', 'service', 'update', '--detach', ...removals, Name])
