@@ -4,6 +4,7 @@
 
 import { shellText } from '../lib/text/shell-text.ts'
 import type { Context } from './command.ts'
+import { clusterWords } from './line/cluster-words.ts'
 import type { Flags } from './line/flags.ts'
 import { PROGRAM } from './line/program.ts'
 import { LOG_QUOTE } from './output/log-quote.ts'
@@ -15,6 +16,8 @@ export interface Invocation {
   /** the first word of the command, such as "compose" */
   readonly name: string
   readonly flags: Flags
+  /** whether the text is about the membership of the daemon that the user has selected */
+  readonly meansOwnDaemon?: boolean
 }
 
 const PROJECT_COMMANDS = ['compose', 'up', 'down']
@@ -29,14 +32,15 @@ const PROJECT_FLAGS = [
 const AS_COMPOSE: Readonly<Record<string, string>> = { up: 'up -d', down: 'down --remove-orphans' }
 
 /** A command with a flag before its name has chosen its daemon, and does not match. A terminal's width may have broken the line. */
-const SUGGESTED = new RegExp(`(?<![\\w./-]|Usage: +|there with ")${PROGRAM}(\\s)([a-z]+)(?![\\w-])`, 'g')
+const SUGGESTED = new RegExp(`(?<![\\w./-]|Usage: +)${PROGRAM}(\\s)([a-z]+)(?![\\w-]|[a-z ]* --help)`, 'g')
 const QUOTED_LOG = new RegExp(`^(${LOG_QUOTE.replace('|', '\\|')}.*)$`, 'm')
-const ASKS_FOR_HELP = /^[a-z ]* --help/
-/** As in: run "swarmctl status" on the other managers. */
-const NAMES_A_PLACE = /^[^"`\n]*["`]\s(?:there|on)\b/
-/** These begin or end one machine's membership. Most texts mean another machine than the one that the user has reached. */
-const OF_ONE_MACHINE = /^(?:swarm\s(?:init|join|leave|rejoin)|backup\srecover)(?![\w-])/
-const OF_REACHED_MACHINE = /\bthis (?:node|machine)\b/i
+/**
+ * To send the user to another machine, a message puts "on" or "there" right after the closing quote: run "swarmctl status" on the other
+ * managers. test/cli/pasteable-structure.test.ts lists all such messages.
+ */
+export const RUNS_ELSEWHERE: RegExp = /^[^"`\n]*["`]\s(?:on|there)\b/
+/** These begin or end one machine's membership. With the flags, they would act on the manager that has given the advice. */
+const OF_ONE_MACHINE = ['backup recover', 'swarm init', 'swarm join', 'swarm leave', 'swarm rejoin']
 
 /** Leaves quoted logs as they are. A second call changes nothing. */
 export function pasteable(text: string, given: Invocation): string {
@@ -58,38 +62,14 @@ export function pasteableStream(stream: Context['stderr'], given: Invocation): C
   })
 }
 
-/** The user's flags that select the daemon, which `docker` takes too. */
-export function clusterWords(globals: Flags): readonly string[] {
-  const valued = (names: readonly string[]): readonly string[] =>
-    names.flatMap((name) => (globals.changed(name) ? [`--${name}`, globals.text(name)] : []))
-  return [
-    ...valued(['config', 'context']),
-    ...globals.list('host').flatMap((host) => ['-H', withoutPassword(host)]),
-    ...['tls', 'tlsverify']
-      .filter((name) => globals.changed(name))
-      .map((name) => (globals.on(name) ? `--${name}` : `--${name}=false`)),
-    ...valued(['tlscacert', 'tlscert', 'tlskey']),
-  ]
-}
-
-function withoutPassword(host: string): string {
-  return /^\s*(?:unix|npipe):/.test(host) ? host : host.replace(/^(\s*\w+:\/\/)?([^:/@]*):(?!\/\/).*@/s, '$1$2@')
-}
-
 function withFlags(text: string, given: Invocation): string {
   return text.replace(SUGGESTED, (found: string, blank: string, name: string, at: number) => {
     const rest = text.slice(at + found.length)
     const isCommand = [...groups, ...topCommands].some((one) => one.name === name)
-    if (!isCommand || ASKS_FOR_HELP.test(rest) || NAMES_A_PLACE.test(rest)) return found
-    // `cluster` passes on what other machines have said about themselves.
-    const isReached = given.name !== 'cluster' && OF_REACHED_MACHINE.test(lineAt(text, at))
-    if (OF_ONE_MACHINE.test(name + rest) && !isReached) return found
+    const isOfOneMachine = OF_ONE_MACHINE.includes(`${name} ${/^\s([a-z-]+)/.exec(rest)?.[1]}`)
+    if (!isCommand || RUNS_ELSEWHERE.test(rest) || (isOfOneMachine && !given.meansOwnDaemon)) return found
     return `${shellText([PROGRAM, ...clusterWords(given.globals)])}${blank}${withProject(name, rest, given)}`
   })
-}
-
-function lineAt(text: string, at: number): string {
-  return text.slice(text.lastIndexOf('\n', at) + 1).split('\n', 1)[0]!
 }
 
 /** @param rest the text after the command's first word, `name` */

@@ -9,15 +9,16 @@ import { type Clock, SystemClock } from '../lib/time/clock.ts'
 import { VERSION } from '../lib/version.ts'
 import type { Command, Context } from './command.ts'
 import { type Address, DOCKER_SOCKET, resolveAddress, SWARMD_SOCKET } from './docker/address.ts'
-import { ApiClient, compareVersions } from './docker/client.ts'
+import { ApiClient, compareVersions, DaemonError } from './docker/client.ts'
 import { configDirectory, type DockerConfig, readDockerConfig } from './docker/docker-config.ts'
 import { commandHelp, groupHelp, manual, rootHelp, usageLine } from './help.ts'
 import { CliError } from './line/cli-error.ts'
+import { clusterWords } from './line/cluster-words.ts'
 import { type Environment, Flags, globalFlags } from './line/flags.ts'
 import { Interruption } from './line/interruption.ts'
 import { FlagError, type Parsed, parse } from './line/parse.ts'
 import { PROGRAM } from './line/program.ts'
-import { clusterWords, type Invocation, pasteable, pasteableStream } from './pasteable.ts'
+import { type Invocation, pasteable, pasteableStream } from './pasteable.ts'
 import { findCommand, groups, topCommands } from './registry.ts'
 
 export interface Streams {
@@ -32,9 +33,9 @@ export interface Streams {
   readonly clock?: Clock
 }
 
-/** Where the error goes. Errors about the command line itself quote it, so only those of a command that has begun are made pasteable. */
-interface Errors {
-  stderr: Context['stderr']
+/** Is filled when the command begins. Earlier errors quote the command line, and must not be made pasteable. */
+interface Begun {
+  given?: Invocation
 }
 
 /** Docker's exit code for a wrong flag. */
@@ -48,18 +49,26 @@ const STREAM_CUT = 'the connection to the daemon was lost, or your rights have c
 /** Runs one command line and prints its errors. Throws only for a mistake in this program. */
 export async function run(words: readonly string[], environment: Environment, streams: Streams): Promise<number> {
   const interruption = new Interruption(streams.clock ?? new SystemClock())
-  const errors: Errors = { stderr: streams.stderr }
+  const begun: Begun = {}
   try {
-    await execute(words, environment, streams, interruption, errors)
+    await execute(words, environment, streams, interruption, begun)
     return interruption.exitCode(0)
   } catch (thrown) {
     const error = errorCode(thrown) === 'ECONNRESET' ? new CliError(STREAM_CUT) : thrown
     if (!(error instanceof CliError)) throw error
-    if (error.message !== '') errors.stderr.write(`${shortMessage(error.message)}\n`)
+    if (error.message !== '') streams.stderr.write(`${errorText(error, begun)}\n`)
     return interruption.exitCode(error.exitCode)
   } finally {
     interruption.close()
   }
+}
+
+function errorText(error: CliError, { given }: Begun): string {
+  const text = shortMessage(error.message)
+  if (!given) return text
+  // A daemon that refuses speaks of its own membership, but `cluster` also asks the daemons of other machines.
+  const meansOwnDaemon = error instanceof DaemonError && given.name !== 'cluster'
+  return pasteable(text, { ...given, meansOwnDaemon })
 }
 
 async function execute(
@@ -67,7 +76,7 @@ async function execute(
   environment: Environment,
   streams: Streams,
   interruption: Interruption,
-  errors: Errors,
+  begun: Begun,
 ): Promise<void> {
   const globals = withUsage(
     () => parse(words, globalFlags, environment, { stopAtOperand: true }),
@@ -104,7 +113,7 @@ async function execute(
   }
   const given = { globals: globals.flags, name: first, flags }
   const context = makeContext(commandPath, given, environment, streams, interruption)
-  errors.stderr = context.stderr
+  begun.given = given
   await checkVersions(command, flags, context)
   await command.run(context, flags, operands)
 }

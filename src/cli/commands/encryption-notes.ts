@@ -47,9 +47,11 @@ export async function awaitEncryption({ clock, stdout, stderr }: Context, client
 
 export async function noteRestoredEncryption(context: Context, client: ApiClient): Promise<void> {
   if ((await readEncryption(client))?.IsWanted !== false) return
-  context.stdout.write(`The restored cluster does not encrypt the traffic between nodes. If you had turned that on since the backup, repeat it:
+  context.stdout.write(
+    context.pasteable(`The restored cluster does not encrypt the traffic between nodes. If you had turned that on since the backup, repeat it:
 
     ${ENCRYPT_COMMAND}
 
-`)
+`),
+  )
 }

@@ -44,7 +44,7 @@ function nameFolders(context: Context, drain: DrainJson | undefined, name: strin
 export async function followDrain(context: Context, nodeId: string, name: string): Promise<void> {
   const client = await context.client()
   const reader = new RetryingReader(context.clock)
-  const display = new ProgressDisplay(context.stdout)
+  const display = new ProgressDisplay(context.stdout, context.pasteable)
   const interrupted = context.interrupted()
   const read = (): Promise<DrainJson> =>
     client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch((error: unknown) => {

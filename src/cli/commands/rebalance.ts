@@ -76,7 +76,7 @@ async function rebalance(
   const plan = await client.json<RebalancePlanJson>('POST', PATH, { body })
   const format = flags.text('format')
   if (plan.Moves.length > 0 || format !== '') context.stdout.write(moveTable(plan, format))
-  if (format === '') context.stdout.write(`${summary(plan, dryRun)}\n`)
+  if (format === '') context.stdout.write(context.pasteable(`${summary(plan, dryRun)}\n`))
   if (plan.Begun.length > 0 && !flags.on('detach')) await follow(context, client, plan)
   return plan.Excluded.map(({ Service, Reason }) => `service ${Service} is left as it is: ${Reason}`)
 }
@@ -112,7 +112,7 @@ function summary({ Moves, Services, AtOnce, Excluded, Begun }: RebalancePlanJson
  * @throws {CliError} if a rebalancing was stopped
  */
 async function follow(context: Context, client: ApiClient, plan: RebalancePlanJson): Promise<void> {
-  const display = new ProgressDisplay(context.stdout)
+  const display = new ProgressDisplay(context.stdout, context.pasteable)
   const interrupted = context.interrupted()
   const begun = new Set(plan.Begun)
   const names = [...new Set(plan.Moves.map(({ Service }) => Service))]

@@ -56,12 +56,13 @@ export async function printTasks(
   if (runningFirst) named.unshift(...named.splice(indexOfRunning(named.map(({ task }) => task)), 1))
   const format = flags.text('format') || (quiet ? '' : (context.config.tasksFormat ?? ''))
   const indent = format === '' || format.startsWith('table') ? ' \\_ ' : ''
+  const forPeople = format === '' ? context.pasteable : (text: string): string => text
   const rows = []
   for (const [i, { task, name }] of named.entries()) {
     const shown = named[i - 1]?.name === name ? indent + name : name
     const spec = task.Status.PortStatus?.Ports ? await names.serviceSpec(task.ServiceID ?? '') : undefined
     const node = await names.node(task.NodeID ?? '')
-    rows.push(taskRow(task, { name: shown, node, spec }, context.clock.wallMs(), truncate))
+    rows.push(taskRow(task, { name: shown, node, spec }, context.clock.wallMs(), truncate, forPeople))
   }
   printListing(context, {
     format,
@@ -122,13 +123,20 @@ interface TaskNames {
   readonly spec: ServiceSpec | undefined
 }
 
-function taskRow(task: TaskJson, { name, node, spec = {} }: TaskNames, nowMs: number, truncate: boolean) {
+function taskRow(
+  task: TaskJson,
+  { name, node, spec = {} }: TaskNames,
+  nowMs: number,
+  truncate: boolean,
+  forPeople: (text: string) => string,
+) {
   const error = task.Status.Err ?? ''
   const image = task.Spec?.ContainerSpec?.Image ?? ''
   const age = humanDuration(nowMs - parseTime(task.Status.Timestamp ?? '')).toLowerCase()
   const { Cause: cause, KilledAfterMs: killedAfterMs } = task.Status
   const wait = unsaidWait(task)
-  const quoted = (text: string, width: number) => (text === '' ? '' : `"${truncate ? ellipsis(text, width) : text}"`)
+  const quoted = (text: string, width: number) =>
+    text === '' ? '' : `"${truncate ? ellipsis(forPeople(text), width) : forPeople(text)}"`
   return row(
     '*task.taskContext',
     {

@@ -34,11 +34,11 @@ async function run(context: Context, flags: Flags, [name = '']: readonly string[
   }
   const format = flags.text('format')
   const said = format === '' ? text(answer, context.clock.wallMs()) : formatAnswer('swarmctl.why', answer, format)
-  context.stdout.write(said)
+  context.stdout.write(format === '' ? context.pasteable(said) : said)
   if (format !== '' || !answer.FailedTask) return
   const { ID: id, Name } = answer.FailedTask
   const lines = await lastLines(context, [{ id, name: Name }], said)
-  if (lines.length > 0) context.stdout.write(`\n${lines.join('\n')}\n`)
+  if (lines.length > 0) context.stdout.write(context.pasteable(`\n${lines.join('\n')}\n`))
 }
 
 async function withSuggestion(client: ApiClient, name: string, error: DaemonError): Promise<CliError> {

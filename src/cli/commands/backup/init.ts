@@ -18,9 +18,9 @@ async function init(context: Context, flags: Flags, [address = '']: readonly str
   const { Address, IsNew, NextRunAt, HasOtherPassword, Problems, LeftOut = [] } = answer
   const next = NextRunAt ? `The next backup is at ${NextRunAt.slice(0, 19)}Z` : 'No backup is scheduled'
   context.stdout.write(
-    `${IsNew ? 'Created the' : 'Opened the existing'} repository ${Address}.
+    context.pasteable(`${IsNew ? 'Created the' : 'Opened the existing'} repository ${Address}.
 Keep the password and the store's credentials outside the cluster: a recovery needs them.
-${next}; "${PROGRAM} backup run" makes one now.\n`,
+${next}; "${PROGRAM} backup run" makes one now.\n`),
   )
   context.stderr.write(leftOutText(LeftOut))
   if (HasOtherPassword)

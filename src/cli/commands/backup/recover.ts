@@ -22,7 +22,7 @@ import { passwordOf, REPOSITORY_FLAGS, readRepositoryFlags } from './repository-
 const MAX_NAMED_VOLUMES = 10
 const OLD_MACHINES = `An old worker can join after "${PROGRAM} swarm leave". Its volumes may be newer than the backup:
 they are kept, and "${PROGRAM} volume use" goes back to them.
-Old managers with a majority go on as a second cluster. Save its state with "${PROGRAM} swarm backup",
+Old managers with a majority go on as a second cluster. Save its state with "${PROGRAM} swarm backup" there,
 and then run "${PROGRAM} swarm leave --force" on each.`
 
 async function recover(context: Context, flags: Flags, [address = '']: readonly string[]): Promise<void> {
@@ -46,13 +46,13 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   const client = await context.client()
   context.stdout.write('Reading the repository. This may take some minutes.\n')
   const recovered = await follow(context, client, body)
-  context.stdout.write(report(recovered))
-  if (!recovered.Rehearsal) context.stdout.write(`${OLD_MACHINES}\n\n`)
+  context.stdout.write(context.pasteable(report(recovered)))
+  if (!recovered.Rehearsal) context.stdout.write(context.pasteable(`${OLD_MACHINES}\n\n`))
   await noteRestoredEncryption(context, client)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
   await printUnlockKey(context, client)
-  context.stdout.write(`"${PROGRAM} status" shows what still waits.\n`)
+  context.stdout.write(context.pasteable(`"${PROGRAM} status" shows what still waits.\n`))
   if (recovered.FailedImages.length > 0)
     throw new CliError(section('The cluster is recovered, but lacks these images:', recovered.FailedImages).trim())
 }
@@ -71,7 +71,7 @@ async function follow(context: Context, client: ApiClient, body: RecoverRequest)
     if ('Recovered' in line) return line.Recovered
     if ('Error' in line) throw new CliError(line.Error)
     if ('Warning' in line) context.stderr.write(`WARNING: ${line.Warning}\n`)
-    else context.stdout.write(`${line.Progress}\n`)
+    else context.stdout.write(context.pasteable(`${line.Progress}\n`))
   }
   throw new CliError('the connection to swarmd has ended before the cluster was recovered: repeat the command')
 }

@@ -60,7 +60,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   const restored = await follow(context, Volumes, `${PROGRAM} backup restore --stop ${To || Name}`)
   for (const volume of restored) {
     const late = volume.Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
-    stdout.write(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`)
+    stdout.write(context.pasteable(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`))
   }
   if (flags.on('partial')) stdout.write(`Each file that could not be read in full ends with "${DAMAGED_SUFFIX}".\n`)
 }
@@ -75,7 +75,7 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
     throw new CliError('the managers support neither --cluster nor --only: upgrade swarmd on every manager first')
   const nowMs = clock.wallMs()
   const shown = linesOf(plan, nowMs)
-  for (const line of shown) stdout.write(`${line}\n`)
+  for (const line of shown) stdout.write(context.pasteable(`${line}\n`))
   if (plan.State !== 'planned') return plan
   const unnamed = plan.Unnamed?.join(', ')
   if (unnamed) stdout.write(`This also restores ${unnamed}; --only restores ${request.Name} alone.\n`)
@@ -85,7 +85,7 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
     throw new CliError('Nothing was restored.')
   const begun = await send(asks ? { Agreed: plan.Volumes.map(({ Snapshot }) => Snapshot) } : {})
   // A run may have ended since the plan.
-  for (const line of linesOf(begun, nowMs)) if (!shown.includes(line)) stdout.write(`${line}\n`)
+  for (const line of linesOf(begun, nowMs)) if (!shown.includes(line)) stdout.write(context.pasteable(`${line}\n`))
   return begun
 }
 
@@ -132,7 +132,7 @@ async function follow(
   const { clock } = context
   const client = await context.client()
   const reader = new RetryingReader(clock, UNREACHABLE_MS)
-  const display = new ProgressDisplay(context.stdout)
+  const display = new ProgressDisplay(context.stdout, context.pasteable)
   const interrupted = context.interrupted()
   const noProgress = new NoProgressTimer()
   const goesOn = `The cluster keeps trying; \`${stopCommand}\` ends that.`

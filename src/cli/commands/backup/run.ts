@@ -28,7 +28,7 @@ async function run(context: Context, flags: Flags): Promise<void> {
 export async function awaitRun(context: Context, id: string): Promise<void> {
   const ended = await follow(context, id)
   if (ended.Error) throw new CliError(`nothing was backed up: ${ended.Error}`)
-  context.stdout.write(bindAdvice(ended.Volumes))
+  context.stdout.write(context.pasteable(bindAdvice(ended.Volumes)))
   if (!ended.Failed) {
     context.stdout.write(`${summaryOf(ended)}\n`)
     if (ended.Loss) throw new CliError(`earlier snapshots are lost: see "${PROGRAM} status"`)
@@ -66,7 +66,7 @@ async function follow(context: Context, id: string): Promise<RunJson> {
   const interrupted = context.interrupted()
   const printed = new Set<string>()
   const print = (line: string): void => {
-    if (!printed.has(line)) context.stdout.write(`${line}\n`)
+    if (!printed.has(line)) context.stdout.write(context.pasteable(`${line}\n`))
     printed.add(line)
   }
   while (!interrupted.aborted) {

@@ -38,7 +38,7 @@ export interface WaitOptions extends WatchOptions {
  * scale to 0, because the user's next command may rely on the tasks having stopped.
  */
 export async function waitForService(context: Context, serviceId: string, options: WaitOptions): Promise<void> {
-  const display = options.quiet ? undefined : new ProgressDisplay(context.stdout)
+  const display = options.quiet ? undefined : new ProgressDisplay(context.stdout, context.pasteable)
   const client = await context.client()
   const interrupted = context.interrupted()
   const reader = new RetryingReader(context.clock)

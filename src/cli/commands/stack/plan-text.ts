@@ -29,8 +29,15 @@ export function hasChanges({ Actions, Release }: ShownPlan): boolean {
   return Actions.some(({ Action }) => Action !== 'none' && Action !== 'keep')
 }
 
-/** `subject` is the beginning of the first line, such as "Stack shop". */
-export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}`): string {
+/**
+ * @param pasteable see `Context.pasteable`; only warnings get it, because the changes quote the user's values
+ * @param subject the beginning of the first line, such as "Stack shop"
+ */
+export function planText(
+  plan: ShownPlan,
+  pasteable = (text: string): string => text,
+  subject: string = `Stack ${plan.Stack}`,
+): string {
   const Actions = plan.Actions.map(
     (action): ShownAction =>
       action.Again || (action.Action === 'none' && action.Tasks) ? { ...action, Action: 'update' } : action,
@@ -40,7 +47,7 @@ export function planText(plan: ShownPlan, subject: string = `Stack ${plan.Stack}
   const lines = shown.flatMap((action) => [
     `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remarks(action)}`.trimEnd(),
     ...(action.Role ? [`    ${action.Role}`] : []),
-    ...(action.Warnings ?? []).map((text) => `    ! ${text}`),
+    ...(action.Warnings ?? []).map((text) => `    ! ${pasteable(text)}`),
     ...changeLines(action.Changes),
     ...(action.PreStart ?? []).map(
       (step) => `    > pre_start: ${step === '' ? 'the command of the image' : value(step)}`,

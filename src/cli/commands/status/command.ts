@@ -21,7 +21,8 @@ import { nodeText } from './node-text.ts'
 async function run(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
   const isText = flags.text('format') === '' && !flags.on('quiet')
   const status = await readStatus(context, stacks, isText)
-  context.stdout.write(output(status, flags, context.clock.wallMs(), context.stdout.isTTY === true))
+  const said = output(status, flags, context.clock.wallMs(), context.stdout.isTTY === true)
+  context.stdout.write(isText ? context.pasteable(said) : said)
   const mayBeOwn = isText && status.Problems.some(({ Kind }) => Kind === 'no-leader' || Kind === 'node-down')
   const own = mayBeOwn ? await ownStatus(context) : undefined
   const ownText = own ? nodeText(own, context.clock.wallMs()) : ''

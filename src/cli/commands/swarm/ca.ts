@@ -74,7 +74,7 @@ function printTrustRoot(context: Context, swarm: SwarmJson): void {
  * @throws {CliError} if the rotation makes no progress
  */
 async function follow(context: Context, client: ApiClient, quiet: boolean): Promise<boolean> {
-  const display = quiet ? undefined : new ProgressDisplay(context.stdout)
+  const display = quiet ? undefined : new ProgressDisplay(context.stdout, context.pasteable)
   const interrupted = context.interrupted()
   const noProgress = new NoProgressTimer()
   const reader = new RetryingReader(context.clock)

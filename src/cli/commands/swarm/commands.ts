@@ -124,7 +124,9 @@ async function init(context: Context, flags: Flags): Promise<void> {
   }
   await printJoinCommands(context, client, nodeId, ['worker'])
   context.stdout.write(
-    `To add a manager to this swarm, run '${PROGRAM} swarm join-token manager' and follow the instructions.\n`,
+    context.pasteable(
+      `To add a manager to this swarm, run '${PROGRAM} swarm join-token manager' and follow the instructions.\n`,
+    ),
   )
   if (flags.on('autolock')) await printUnlockKey(context, client)
 }
@@ -170,7 +172,7 @@ async function restore(context: Context, flags: Flags): Promise<void> {
   }
   const node = await client.json<NodeJson>('GET', `/nodes/${nodeId}`)
   context.stdout.write(
-    `Swarm restored as of ${manifest.createdAt}: current node (${nodeId}) is its manager now.
+    context.pasteable(`Swarm restored as of ${manifest.createdAt}: current node (${nodeId}) is its manager now.
 
 First remove the nodes that are lost for good, with "${PROGRAM} node rm NODE".
 Their tasks start elsewhere only then, or when the wait for them is over.
@@ -182,7 +184,7 @@ To tell a node that still runs where the manager is, run there:
 
 ${OLD_MANAGERS}
 
-`,
+`),
   )
   await noteRestoredEncryption(context, client)
   await warnOfUnresumed(context, flags)
@@ -203,7 +205,9 @@ export async function printJoinCommands(
   for (const role of roles) {
     const token = role === 'worker' ? swarm.JoinTokens.Worker : swarm.JoinTokens.Manager
     context.stdout.write(
-      `To add a ${role} to this swarm, run the following command:\n\n    ${PROGRAM} swarm join --token ${token} ${address}\n\n`,
+      context.pasteable(
+        `To add a ${role} to this swarm, run the following command:\n\n    ${PROGRAM} swarm join --token ${token} ${address}\n\n`,
+      ),
     )
   }
 }
@@ -221,7 +225,9 @@ export async function printUnlockKey(context: Context, client: ApiClient): Promi
   const key = await unlockKey(client)
   if (key === '') return
   context.stdout.write(
-    `To unlock a swarm manager after it restarts, run the \`${PROGRAM} swarm unlock\`\ncommand and provide the following key:\n\n    ${key}\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.\n`,
+    context.pasteable(
+      `To unlock a swarm manager after it restarts, run the \`${PROGRAM} swarm unlock\`\ncommand and provide the following key:\n\n    ${key}\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.\n`,
+    ),
   )
 }
 

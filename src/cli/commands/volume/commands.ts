@@ -168,7 +168,7 @@ async function use(context: Context, _flags: Flags, [volume = '']: readonly stri
     Replaced.length > 0
       ? ` The data that ${Replaced.join(' and ')} had until now is kept under another name: see \`${PROGRAM} volume ls\`.`
       : ''
-  context.stdout.write(`Tasks now use ${Used.join(' and ')}.${kept}\n`)
+  context.stdout.write(context.pasteable(`Tasks now use ${Used.join(' and ')}.${kept}\n`))
 }
 
 async function dismiss(context: Context, _flags: Flags, [volume = '']: readonly string[]): Promise<void> {

@@ -59,7 +59,7 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
   const kept = hasData
     ? ` The data on node ${begun.Node} is kept under another name: see \`${PROGRAM} volume ls\`.`
     : ''
-  context.stdout.write(`${ended.Name} is on node ${ended.Node}.${kept}\n`)
+  context.stdout.write(context.pasteable(`${ended.Name} is on node ${ended.Node}.${kept}\n`))
 }
 
 export async function copy(context: Context, flags: Flags, [volume = '', node]: readonly string[]): Promise<void> {
@@ -89,7 +89,7 @@ async function follow(
   if (flags.on('detach')) return void context.stdout.write(`${begun.Name}\n`)
   const client = await context.client()
   const reader = new RetryingReader(context.clock)
-  const display = new ProgressDisplay(context.stdout)
+  const display = new ProgressDisplay(context.stdout, context.pasteable)
   const interrupted = context.interrupted()
   const noProgress = new NoProgressTimer()
   let volume = begun

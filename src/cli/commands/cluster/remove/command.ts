@@ -72,7 +72,7 @@ async function remove(context: Context, flags: Flags, [text = '']: readonly stri
   for (const warning of plan.warnings) context.stderr.write(`WARNING: ${warning}\n`)
   if (flags.on('dry-run')) {
     const lines = plan.steps.map((step) => `${name}: ${TEXTS[step]}\n`)
-    return void context.stdout.write(`${lines.join('')}This was a dry run: nothing was changed.\n`)
+    return void context.stdout.write(context.pasteable(`${lines.join('')}This was a dry run: nothing was changed.\n`))
   }
   const { Swarm } = await client.json<InfoJson>('GET', '/info')
   const successor = Swarm?.NodeID === node.ID ? await openManager(otherManagers(node, nodes), open, name) : undefined

@@ -212,7 +212,7 @@ export class Fleet {
   }
 
   say(line: string): void {
-    this.#context.stdout.write(`${line}\n`)
+    this.#context.stdout.write(this.#context.pasteable(`${line}\n`))
   }
 
   /** @throws {CliError} that names the nodes that were left out */

@@ -115,7 +115,7 @@ async function setUp(
   const installed = plan.steps.filter(({ kind }) => kind === 'install').map(({ host }) => host)
   if (flags.on('dry-run')) {
     if (files.length > 0) await choosePackages(context, flags, installed)
-    return void stdout.write(dryRunText(plan, contextName))
+    return void stdout.write(context.pasteable(dryRunText(plan, contextName)))
   }
   const packageOf = await choosePackages(context, flags, installed)
   const { encryption } = plan

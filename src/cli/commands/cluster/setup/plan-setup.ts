@@ -222,7 +222,7 @@ function checkMembership({ goal, cluster, failures }: Situation, host: HostFacts
     case 'worker': {
       // The host that has not answered may be this node's manager.
       if (!cluster && failures.length > 0) return []
-      const leave = 'take it out there with "swarmctl cluster remove" or "swarmctl swarm leave"'
+      const leave = 'take it out with "swarmctl cluster remove" there, or with "swarmctl swarm leave"'
       if (!nodeOf(cluster, host)) {
         const where = cluster ? 'another cluster' : 'a cluster that no listed host manages: list a manager too, or'
         return [`${login}: it is a node of ${where}${cluster ? ':' : ''} ${leave}`]

@@ -170,7 +170,7 @@ export class SetupRun {
     const { host } = step
     const shell = shells.get(host.login)!
     const text = stepText(step)
-    if (text !== undefined) context.stdout.write(`${text}\n`)
+    if (text !== undefined) context.stdout.write(context.pasteable(`${text}\n`))
     switch (step.kind) {
       case 'install':
         return this.#install(host, shell)

@@ -161,7 +161,8 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
   const { Outcome, Release: release, Warnings } = answer
   if (Outcome === 'new') {
     context.stdout.write(`Rolling back: release ${release.Number} restores release ${release.Restores ?? 0}\n`)
-    if (release.UndoesOnlyScale) context.stdout.write(`${scaleNote(history, release.UndoesOnlyScale.EarlierVersion)}\n`)
+    if (release.UndoesOnlyScale)
+      context.stdout.write(context.pasteable(`${scaleNote(history, release.UndoesOnlyScale.EarlierVersion)}\n`))
     for (const { Service, ServiceID, Action } of release.Steps) {
       if (Action === 'remove') context.stdout.write(`Removing service ${Service}\n`)
       else if (Action !== 'keep')

@@ -10,7 +10,7 @@ import { errorMessage } from '../../../../lib/errors.ts'
 import { cut, ValueError } from '../../../../lib/go-text/strconv.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { Context } from '../../../command.ts'
-import type { ApiClient } from '../../../docker/client.ts'
+import { type ApiClient, DaemonError } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { Flags } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
@@ -61,7 +61,7 @@ export async function applyImport(context: Context, flags: Flags, path: string):
   let work = await prepare(planData(file, target))
 
   const shown = { ...work.plan, Actions: [...work.settings.map(({ action }) => action), ...work.plan.Actions] }
-  context.stdout.write(planText(shown, path))
+  context.stdout.write(planText(shown, context.pasteable, path))
   const known = new Set(target.services.keys())
   writeList(context, 'Not taken over, or otherwise here', [
     ...notTaken(file, { swarm, nodes, services: known }),
@@ -70,7 +70,7 @@ export async function applyImport(context: Context, flags: Flags, path: string):
   writeList(context, 'Services with data', work.data.notes)
   // The warnings go to stdout, where the confirmation prompt follows. With --yes they go to stderr, because nobody may be reading stdout.
   const warned = flags.on('yes') ? context.stderr : context.stdout
-  for (const text of work.data.warnings) warned.write(`Warning: ${text}\n`)
+  for (const text of work.data.warnings) warned.write(context.pasteable(`Warning: ${text}\n`))
   if (!hasChanges(shown)) return await waitForImported(context, flags, work.data, [], services)
   if (!flags.on('yes') && !(await confirm(context, '\nMake these changes? [y/N] '))) {
     throw new CliError('Nothing was changed.')
@@ -88,7 +88,8 @@ export async function applyImport(context: Context, flags: Flags, path: string):
     sendAuth: flags.on('with-registry-auth'),
     warnings: new Map(),
   })
-  for (const [name, what] of data.waiting) context.stdout.write(`Service ${name} waits for ${what}\n`)
+  for (const [name, what] of data.waiting)
+    context.stdout.write(context.pasteable(`Service ${name} waits for ${what}\n`))
   await waitForImported(context, flags, data, deployed, services)
   await removeSurplus(context, client, plan)
 }
@@ -111,7 +112,8 @@ async function waitForImported(
 }
 
 function writeList(context: Context, title: string, lines: readonly string[]): void {
-  if (lines.length > 0) context.stdout.write(`\n${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`)
+  if (lines.length > 0)
+    context.stdout.write(context.pasteable(`\n${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`))
 }
 
 /** @returns the daemon's error message if the cluster does not accept volume claims */
@@ -135,10 +137,11 @@ function withoutEqualServices(plan: StackPlan): StackPlan {
 async function requireManager(client: ApiClient): Promise<string | undefined> {
   const { Swarm } = await client.json<InfoJson>('GET', '/info')
   if (Swarm?.ControlAvailable) return Swarm.NodeID
-  throw new CliError(
+  throw new DaemonError(
     Swarm?.LocalNodeState === 'active'
       ? 'this node is a worker: apply the file on a manager'
       : `this node is in no cluster yet: begin one with "${PROGRAM} swarm init", then apply the file`,
+    503,
   )
 }
 
