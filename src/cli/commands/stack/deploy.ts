@@ -13,7 +13,7 @@ import { convertSecrets } from '../../compose/convert-objects.ts'
 import { meaningWarnings } from '../../compose/meaning-warnings.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { isUserDefinedNetwork, scopedName } from '../../compose/names.ts'
-import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, orUndefined, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -126,7 +126,9 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   const out = flags.maybe('out')
   if (out !== undefined) await writePlan(out, { desired, plan })
   if (!flags.on('quiet')) {
-    context.stdout.write(format === 'json' ? `${JSON.stringify(plan, undefined, 2)}\n` : planText(plan))
+    context.stdout.write(
+      format === 'json' ? `${JSON.stringify(plan, undefined, 2)}\n` : planText(plan, context.pasteable),
+    )
   }
   if (hasChanges(plan)) throw new CliError('', CHANGES_EXIT_CODE)
 }
@@ -255,8 +257,9 @@ function imageChoice(flags: Flags): ImageChoice {
 export async function requireManager(client: ApiClient): Promise<InfoJson> {
   const info = await client.json<InfoJson>('GET', '/info')
   if (info.Swarm?.ControlAvailable) return info
-  throw new CliError(
+  throw new DaemonError(
     `this node is not a swarm manager. Use "${PROGRAM} swarm init" or "${PROGRAM} swarm join" to connect this node to swarm and try again`,
+    503,
   )
 }
 
