@@ -165,7 +165,7 @@ t.test('a log that a busy node does not send in time is named with its command',
     await once(signal, 'abort')
     signal.throwIfAborted()
   }
-  const context = { clock, client: async () => ({ json }) } as unknown as Context
+  const context = { clock, client: async () => ({ json }), pasteable: (text: string) => text } as unknown as Context
   t.same(await clock.wait(taskLog(context, 'abc'), 60_000), [
     '(The log did not arrive in time: swarmctl service logs --tail 10 abc)',
   ])
