@@ -2,41 +2,9 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import t, { type Test } from 'tap'
-import type { Service, Task } from '../../src/api/objects.ts'
-import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
-import { ask } from '../support/api-client.ts'
+import t from 'tap'
 import { rbacApi } from '../support/rbac-api.ts'
-import { ServedCluster } from '../support/served-cluster.ts'
-
-const LOCAL = 'image: ok, pull_policy: never'
-
-async function shop(test: Test, text: string, level?: number) {
-  const served = await ServedCluster.start(test, level)
-  const { store } = served.cluster
-  // Only a node with a number has records in the data plane.
-  await served.cluster.changeNode('n1', () => ({ number: 1 }))
-  const file = join(served.folder, 'compose.yaml')
-  writeFileSync(file, text)
-  const compose = (...words: readonly string[]) => served.swarmctl(['compose', '-f', file, '-p', 'shop', ...words])
-  /** Ends the run when its job has a task, as `service rm` would. */
-  const run = async (...words: readonly string[]) => {
-    const seen: { job?: Service; task?: Task; announced?: string } = {}
-    const meanwhile = async (): Promise<void> => {
-      const found = store.list('service').find(({ oneOff }) => oneOff)
-      const placed = found && store.tasksOfService(found.id).find(({ nodeId }) => nodeId !== '')
-      if (!placed) return
-      seen.job = found
-      seen.task = placed
-      const record = deriveRecord(store, { kind: 'end-point', id: `${placed.id}/${placed.attachments[0]?.networkId}` })
-      if (record?.kind === 'end-point') seen.announced = record.endpoint.hostname
-      await ask(served.socket, 'DELETE', `/services/${found.id}`)
-    }
-    const ran = await served.swarmctl(['compose', '-f', file, '-p', 'shop', 'run', '-T', ...words], { meanwhile })
-    return { ...ran, ...seen, container: seen.task?.spec.ContainerSpec }
-  }
-  return { served, store, file, compose, run }
-}
+import { LOCAL, shop } from './run-shop.ts'
 
 t.test("a run has the file's host name without a DNS record, and prints no progress", async (t) => {
   const { run } = await shop(

@@ -134,7 +134,7 @@ t.test('a command is refused at once if the node of its path cannot run it', asy
   await t.rejects(create(shop, replacing), { message: /the constraints of web exclude/ })
 })
 
-t.test('a command lacks the host name only if that would hide a server of its own service', async (t) => {
+t.test('a command lacks the host name only if that would hide a running or starting task of its service', async (t) => {
   const shop = await ReleasedStack.start(t)
   const { cluster } = shop
   const Target = await shop.request((context) => createNetwork(context, { Name: 'net' }))
@@ -144,24 +144,32 @@ t.test('a command lacks the host name only if that would hide a server of its ow
       ...more,
     })
   const none = { Mode: { Replicated: { Replicas: 0 } } }
-  const hidden = [
-    named('a', 'ok:listens-5432', 'a'),
-    named('b', 'ok:listens-5432', 'B-alias.example.org'),
-    shopService('b-run-abcde', 'ok', {
+  const temporary = (name: string, Hostname: string): ServiceSpec =>
+    shopService(`${name}-run-abcde`, 'ok', {
       ...none,
       Labels: { 'io.swarmctl.image-volumes': 'drop' },
       EndpointSpec: { Mode: 'dnsrr' },
-      TaskTemplate: { ContainerSpec: { Hostname: 'b-alias' } },
-    }),
+      TaskTemplate: { ContainerSpec: { Hostname } },
+    })
+  const hidden = [
+    named('a', 'ok:listens-5432', 'a'),
+    named('b', 'ok:listens-5432', 'B-alias.example.org'),
+    named('c', 'ok:listens-5432', 'no-alias'),
+    named('d', 'ok:listens-0', 'not-listening'),
   ]
-  const kept = [named('c', 'ok:listens-5432', 'other'), named('d', 'ok:listens-0', 'd'), named('e', 'ok', 'e', none)]
-  await shop.deploy([...hidden.slice(0, 2), ...kept])
-  await cluster.create('temporary', hidden[2]!)
+  const Placement = { Constraints: ['node.hostname==absent'] }
+  const waiting = shopService('w', 'ok', {
+    TaskTemplate: { ContainerSpec: { Hostname: 'waiting' }, Networks: [{ Target }], Placement },
+  })
+  const stopped = named('e', 'ok', 'e', none)
+  const others = [waiting, temporary('b', 'b-alias'), temporary('c', 'no-alias'), temporary('a', 'edited')]
+  await shop.deploy([...hidden, stopped])
+  for (const spec of others) await cluster.create(spec.Name ?? '', spec)
   await shop.pass(1_000)
   const hostnames = []
-  for (const { Name = '' } of [...hidden, ...kept]) {
+  for (const { Name = '' } of [...hidden, ...others, stopped]) {
     const id = await shop.request((context) => createOneOff(context, Name, { Cmd: ['shell'], HasHostname: true }))
     hostnames.push(cluster.service(id).spec.TaskTemplate?.ContainerSpec?.Hostname)
   }
-  t.strictSame(hostnames, [undefined, undefined, undefined, 'other', 'd', 'e'])
+  t.strictSame(hostnames, [...Array(7).fill(undefined), 'edited', 'e'])
 })

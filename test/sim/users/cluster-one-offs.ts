@@ -1,5 +1,5 @@
 // People who use `swarmctl run`, and whose clients may die at any step. A command starts at most once, and only after its client has asked.
-// In the end, none is left.
+// It never has the host name under which its service's server is reached. In the end, none is left.
 
 import { ONE_OFF_RENEW_MS } from '../../../src/api/jobs/one-off.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
@@ -7,6 +7,8 @@ import { sleep } from '../../../src/lib/time/clock.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
 import { createOneOff, oneOffJson, renewOneOff } from '../../../src/manager/control/services/one-offs.ts'
 import { removeService } from '../../../src/manager/control/services/services.ts'
+import type { StoreView } from '../../../src/manager/store/types.ts'
+import { hasEnded, isLive } from '../../../src/manager/tasks/slots.ts'
 import type { Client } from '../checks/cluster-client.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
@@ -20,6 +22,8 @@ export class OneOffUsers {
   readonly #random: SeededRandom
   /** ids of the jobs whose client has asked for the start, and whose container has not started yet */
   readonly #mayStart = new Set<string>()
+  /** the services whose command got the host name of a running or starting task */
+  readonly #hiding: string[] = []
 
   constructor(cluster: SimulatedCluster, requests: Requests, client: Client, random: SeededRandom) {
     this.#cluster = cluster
@@ -36,7 +40,11 @@ export class OneOffUsers {
   async run(service: string): Promise<void> {
     let id = ''
     await this.#ask(`run ${service}`, async (context) => {
-      id = await createOneOff(context, service, { Cmd: ['shell'] })
+      const before = serverTasks(context.view, service)
+      id = await createOneOff(context, service, { Cmd: ['shell'], HasHostname: true })
+      if (!serverTasks(context.view, service).some((task) => before.includes(task))) return
+      this.#cluster.mark('one-off: a server has the host name')
+      if (context.view.get('service', id)?.spec.TaskTemplate?.ContainerSpec?.Hostname) this.#hiding.push(service)
     })
     let hasAsked = false
     for (let left = this.#random.below(MOST_RENEWALS); id !== '' && left > 0; left--) {
@@ -55,7 +63,10 @@ export class OneOffUsers {
 
   complaints(): readonly string[] {
     const services = this.#cluster.leader()?.manager?.store.list('service') ?? []
-    return services.flatMap(({ oneOff, spec }) => (oneOff ? [`the one-off command ${spec.Name} is left`] : []))
+    return [
+      ...services.flatMap(({ oneOff, spec }) => (oneOff ? [`the one-off command ${spec.Name} is left`] : [])),
+      ...this.#hiding.map((name) => `a one-off command has hidden the server ${name} behind its own host name`),
+    ]
   }
 
   async #ask(text: string, perform: (context: ControlContext) => Promise<unknown>): Promise<void> {
@@ -63,4 +74,12 @@ export class OneOffUsers {
     if (leader && !leader.isStalled)
       await this.#requests.track(leader, text, () => perform(this.#requests.contextOf(leader)))
   }
+}
+
+/** The ids of the service's tasks that others reach, or will reach, under their host name. */
+function serverTasks(view: StoreView, service: string): readonly string[] {
+  return view
+    .tasksOfService(view.byName('service', service)?.id ?? '')
+    .filter((task) => isLive(task) && !hasEnded(task) && task.spec.ContainerSpec?.Hostname && task.spec.Networks?.length)
+    .map(({ id }) => id)
 }

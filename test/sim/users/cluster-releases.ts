@@ -183,7 +183,7 @@ export class Pipelines {
       ...base,
       Mode: { Replicated: { Replicas: 1 + this.#random.below(2) } },
       TaskTemplate: {
-        ContainerSpec: { Image: image(this.#pick(programs)) },
+        ContainerSpec: { Image: image(this.#pick(programs)), ...(name === 'db' && { Hostname: 'server' }) },
         RestartPolicy: { Delay: SECOND_NS / 2 },
         ...(this.#cluster.profile.movesOut && { Networks: [{ Target: STORE_NETWORK.Name }] }),
       },
