@@ -63,3 +63,13 @@ t.test('config does not print a service without its env file', async (t) => {
   const { run } = await project(t, { 'compose.yaml': `services: {mail: {${LOCAL}, env_file: absent.env}}` })
   t.match(await run('compose', 'config', '-q'), { exitCode: 1, stderr: /absent\.env/ })
 })
+
+t.test('a label file has quotes and comments, and knows only earlier labels', async (t) => {
+  const { up, container } = await project(t, {
+    'compose.yaml': `services: {web: {${LOCAL}, label_file: [first, second]}}`,
+    first: 'a="b c" # why\nHOME',
+    second: 'd=$a$HOME',
+  })
+  await up()
+  t.strictSame(container('myshop_web').Labels, { a: 'b c', d: 'b c', 'com.docker.stack.namespace': 'myshop' })
+})

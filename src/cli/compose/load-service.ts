@@ -206,13 +206,16 @@ function wholeEnvironment(map: MapNode, { lookup, size, isProject, skipsEnvFiles
   return variables
 }
 
-/** Combines the labels of `label_file` and `labels`. `labels` takes precedence. */
-function labels(map: MapNode, { lookup, size }: LoadOptions): Dictionary | undefined {
+/** Combines the labels of `label_file` and `labels`. `labels` takes precedence. In a project, a file is read as by Compose. */
+function labels(map: MapNode, { lookup, size, isProject }: LoadOptions): Dictionary | undefined {
   const own = dictionary(map, 'labels')
   const files = itemsIn(map, 'label_file')
   if (!files) return own
-  const found = files.map((item) => [...located(item, () => readEnvFile(textOf(item), lookup, size))])
-  return new Map([...found.flat(), ...(own ?? [])])
+  const found = new Map<string, string>()
+  const read = (path: string): Dictionary =>
+    isProject ? readDotEnv(path, (name) => found.get(name), size) : readEnvFile(path, lookup, size)
+  for (const item of files) for (const [name, value] of located(item, () => read(textOf(item)))) found.set(name, value)
+  return new Map([...found, ...(own ?? [])])
 }
 
 function dependencies(map: MapNode | undefined): ReadonlyMap<string, DependencyModel> | undefined {
