@@ -42,6 +42,23 @@ t.test('-v gives the volume of a data folder, also inside another folder', async
   ])
 })
 
+t.test('a run has anonymous volumes of its own, whether or not its service is deployed', async (t) => {
+  const { run, compose } = await shop(
+    t,
+    `services: {db: {${LOCAL}, volumes: [/own, rows:/rows]}, tool: {${LOCAL}, volumes_from: [db]}}\nvolumes: {rows: {}}`,
+  )
+  const sources = async (name: string): Promise<unknown> => {
+    const { container, stderr } = await run('--no-deps', name)
+    t.notMatch(stderr, /anonymous/)
+    return Object.fromEntries((container?.Mounts ?? []).map(({ Target, Source }) => [Target, Source]))
+  }
+  const fresh = { '/own': undefined, '/rows': 'shop_rows' }
+  t.strictSame(await sources('db'), fresh)
+  await compose('up', '-d')
+  t.strictSame(await sources('db'), fresh)
+  t.strictSame(await sources('tool'), { ...fresh, '/own': 'shop_anon-db.own.{{.Task.Slot}}' })
+})
+
 t.test('before the upgrade is finished, -v is refused and a run has no host name', async (t) => {
   const { run } = await shop(t, `services: {web: {${LOCAL}, hostname: www}}`, 16)
   t.match(await run('-v', '/srv:/srv', 'web'), { exitCode: 1, stderr: 'needs feature level 17' })

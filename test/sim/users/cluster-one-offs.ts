@@ -80,6 +80,8 @@ export class OneOffUsers {
 function serverTasks(view: StoreView, service: string): readonly string[] {
   return view
     .tasksOfService(view.byName('service', service)?.id ?? '')
-    .filter((task) => isLive(task) && !hasEnded(task) && task.spec.ContainerSpec?.Hostname && task.spec.Networks?.length)
+    .filter(
+      (task) => isLive(task) && !hasEnded(task) && task.spec.ContainerSpec?.Hostname && task.spec.Networks?.length,
+    )
     .map(({ id }) => id)
 }

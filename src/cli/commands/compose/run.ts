@@ -1,7 +1,7 @@
 // `swarmctl compose exec` and `run`.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
-import { withoutImageVolumes } from '../../../api/mounts/image-volumes.ts'
+import { withFreshVolumes } from '../../../api/mounts/fresh-volumes.ts'
 import { runServiceName } from '../../../api/projects/run-service.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import { standsForText } from '../../../api/services/external-host.ts'
@@ -161,7 +161,8 @@ function fillsVolume({ project, paths, prepared }: PlannedProject): boolean {
 }
 
 /** The result must satisfy `isRunService`, or it would become a release. */
-function standIn({ Labels = {}, TaskTemplate: task = {} }: ServiceSpec, Name: string): ServiceSpec {
+function standIn(spec: ServiceSpec, Name: string): ServiceSpec {
+  const { Labels = {}, TaskTemplate: task = {} } = withFreshVolumes(spec)
   const isKept = (label: string): boolean =>
     label.startsWith(SETTING_PREFIX)
       ? !ACTIVE.test(label.slice(SETTING_PREFIX.length))
@@ -173,7 +174,7 @@ function standIn({ Labels = {}, TaskTemplate: task = {} }: ServiceSpec, Name: st
       ...Object.fromEntries(Object.entries(Labels).filter(([label]) => isKept(label))),
       [SERVICE.imageVolumes.label]: 'drop',
     },
-    TaskTemplate: { ...withoutImageVolumes(task), Networks },
+    TaskTemplate: { ...task, Networks },
     Mode: { Replicated: { Replicas: 0 } },
     EndpointSpec: { Mode: 'dnsrr' },
   }

@@ -5,6 +5,7 @@ import { hasFeature } from '../../../api/feature-levels.ts'
 import { oneOffName, type StandsFor } from '../../../api/hooks/step-job.ts'
 import type { OneOffRequest } from '../../../api/jobs/one-off.ts'
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { withFreshVolumes } from '../../../api/mounts/fresh-volumes.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { containerLabel } from '../../../api/services/container-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
@@ -45,12 +46,13 @@ export function oneOffJob(
   const addedSources = added.flatMap(({ Source }) =>
     Source && !own.some((one) => one.Source === Source) ? Source : [],
   )
-  const mounting = withMounts(service, added)
+  const fresh = { ...service, spec: withFreshVolumes(service.spec) }
+  const mounting = withMounts(fresh, added)
   requireNoSoleWriter(view, mounting, standsFor)
   const nodeId =
     added.length > 0
       ? nodeOfMounts(view, slotOf(mounting, standsFor.slot), addedSources, request.NodeID)
-      : nodeOfLocalData(view, service, standsFor)
+      : nodeOfLocalData(view, fresh, standsFor)
   const HasHostname =
     request.HasHostname === true && hasFeature(view.cluster(), 'runMounts') && !hostnameHidesServer(view, service)
   const wanted: ServiceSpec = {

@@ -4,6 +4,7 @@ import { type BindSource, commonBindSources, isSystemPath } from '../../../api/m
 import { writtenMounts } from '../../../api/mounts/data-mounts.ts'
 import { SCRATCH, unmountedVolumes } from '../../../api/mounts/image-volumes.ts'
 import type { Node } from '../../../api/objects.ts'
+import { isRunService } from '../../../api/projects/run-service.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { BindSourceStates, Driver, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL, type StackPlan, type WantedStack } from '../../../api/stacks/stack-plan.ts'
@@ -149,7 +150,7 @@ function separateVolumes(spec: ServiceSpec, nodes: readonly Node[]): readonly st
 }
 
 function anonymousVolumes(spec: ServiceSpec): readonly string[] {
-  return (isJob(spec) ? [] : (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []))
+  return (isJob(spec) || isRunService(spec) ? [] : (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []))
     .filter(({ Type = 'volume', Source, ReadOnly }) => Type === 'volume' && !Source && !ReadOnly)
     .filter(({ Target = '', VolumeOptions }) => isPlain(VolumeOptions?.DriverConfig) && !SCRATCH.test(Target))
     .map(
