@@ -95,7 +95,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   const given = withFlags(upFlags(flags), { quiet: true })
   const choice = { builds: buildMode(flags), services: [name] }
   const planned = await withHeldOutput(context, isWatched, async (aside) => {
-    const state = await checkedProject(aside, given, name)
+    const state = await checkedProject(aside, flags, name)
     const needed =
       !flags.on('no-deps') &&
       (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }, state))
