@@ -1,7 +1,7 @@
 // `swarmctl compose exec` and `run`.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
-import { withoutImageVolumes } from '../../../api/mounts/image-volumes.ts'
+import { withFreshVolumes } from '../../../api/mounts/fresh-volumes.ts'
 import { runServiceName } from '../../../api/projects/run-service.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import { standsForText } from '../../../api/services/external-host.ts'
@@ -95,7 +95,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   const given = withFlags(upFlags(flags), { quiet: true })
   const choice = { builds: buildMode(flags), services: [name] }
   const planned = await withHeldOutput(context, isWatched, async (aside) => {
-    const state = await checkedProject(aside, given, name)
+    const state = await checkedProject(aside, flags, name)
     const needed =
       !flags.on('no-deps') &&
       (await planProject(aside, given, { ...choice, extent: 'dependencies', isOnlyMissing: true }, state))
@@ -161,7 +161,8 @@ function fillsVolume({ project, paths, prepared }: PlannedProject): boolean {
 }
 
 /** The result must satisfy `isRunService`, or it would become a release. */
-function standIn({ Labels = {}, TaskTemplate: task = {} }: ServiceSpec, Name: string): ServiceSpec {
+function standIn(spec: ServiceSpec, Name: string): ServiceSpec {
+  const { Labels = {}, TaskTemplate: task = {} } = withFreshVolumes(spec)
   const isKept = (label: string): boolean =>
     label.startsWith(SETTING_PREFIX)
       ? !ACTIVE.test(label.slice(SETTING_PREFIX.length))
@@ -173,7 +174,7 @@ function standIn({ Labels = {}, TaskTemplate: task = {} }: ServiceSpec, Name: st
       ...Object.fromEntries(Object.entries(Labels).filter(([label]) => isKept(label))),
       [SERVICE.imageVolumes.label]: 'drop',
     },
-    TaskTemplate: { ...withoutImageVolumes(task), Networks },
+    TaskTemplate: { ...task, Networks },
     Mode: { Replicated: { Replicas: 0 } },
     EndpointSpec: { Mode: 'dnsrr' },
   }
