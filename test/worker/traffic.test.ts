@@ -234,6 +234,22 @@ t.test("a starting task reports the interval of its health check, unless that is
   }
 })
 
+t.test("a task reports what its image's health check says", async (t) => {
+  const { clock, status, stop } = worker(makeTask({ id: 'a', serviceLabels: READINESS }), {
+    health: [
+      { afterMs: 10_000, verdict: 'unhealthy' },
+      { afterMs: 20_000, verdict: 'healthy' },
+      { afterMs: 30_000, verdict: 'unhealthy' },
+    ],
+  })
+  await clock.advance(5_000)
+  for (const expected of ['starting starting', 'starting unhealthy', 'running healthy', 'running unhealthy']) {
+    t.equal(`${status().state} ${status().health}`, expected)
+    await clock.advance(10_000)
+  }
+  await stop()
+})
+
 t.test('with a readiness check, a task leaves traffic and returns in the same container', async (t) => {
   const task = makeTask({ id: 'a', serviceLabels: READINESS })
   const { clock, status, reports, stop, startAgent, m1, engine } = worker(task, {

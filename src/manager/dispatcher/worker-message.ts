@@ -117,6 +117,7 @@ function parseStatus(value: unknown): StorableStatus {
   const state = text(status.state, 'state')
   if (!Object.hasOwn(TASK_STATES, state)) throw malformed(`state '${state}'`)
   const restartPhase = RESTART_PHASES.find((phase) => phase === status.restartPhase)
+  const health = (['starting', 'healthy', 'unhealthy'] as const).find((one) => one === status.health)
   const wait = status.wait === undefined ? undefined : parseWait(status.wait)
   return {
     state: state as TaskStatus['state'],
@@ -143,6 +144,7 @@ function parseStatus(value: unknown): StorableStatus {
       killedAfterMs: within(status.killedAfterMs, 0, Number.MAX_SAFE_INTEGER, 'killedAfterMs'),
     }),
     ...(status.isNotReady === true && { isNotReady: true }),
+    ...(health && { health }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {
       checkWaitMs: within(status.checkWaitMs, 0, CHECK_WAIT_MAX_MS, 'checkWaitMs'),

@@ -13,6 +13,7 @@ import type { ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
 import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
+import { hasHealthCheck } from '../../api/tasks/implied-wait.ts'
 import { closedPorts, listenWarning, targetPorts } from '../../api/tasks/listening.ts'
 import {
   DEFAULT_DATA_PATH_PORT,
@@ -156,6 +157,15 @@ function withError(task: Task): { readonly Err?: string } {
   return error === '' ? {} : { Err: error }
 }
 
+/** An older worker reports no health, so it then follows from the task's state. */
+function healthOf(task: Task): Pick<TaskJson['Status'], 'Health'> {
+  const { state, health, isNotReady } = task.status
+  if (state !== 'starting' && state !== 'running') return {}
+  if (health) return { Health: health }
+  if (!hasHealthCheck(task)) return {}
+  return { Health: state === 'starting' ? 'starting' : isNotReady ? 'unhealthy' : 'healthy' }
+}
+
 function listeningOf({
   status,
   endpoint,
@@ -196,6 +206,7 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
       ...(status.cause && { Cause: status.cause }),
       ...(Wait && { Wait }),
       ...(status.state === 'running' && status.isNotReady && { NotReady: true as const }),
+      ...healthOf(stored),
       ...(status.restarts && { Restarts: status.restarts.count }),
       ...(status.missedPorts && { Warning: listenWarning(status) }),
       ...listeningOf(stored),

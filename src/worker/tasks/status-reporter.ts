@@ -30,6 +30,7 @@ type Facts = Pick<
   | 'databaseTarget'
   | 'databasePath'
   | 'isNotReady'
+  | 'health'
   | 'checkWaitMs'
   | 'imageStartPeriodMs'
   | 'imageIntervalMs'
@@ -132,6 +133,7 @@ export class StatusReporter {
       !container.intervalMs &&
       !entry.server?.isServer &&
       !container.failedCheck &&
+      !reportedHealth(entry) &&
       !container.outOfMemory &&
       !entry.ports?.waitsOnlyForPorts
     )
@@ -139,6 +141,7 @@ export class StatusReporter {
     const {
       cause: _cause,
       isNotReady: _ready,
+      health: _health,
       listeningPorts: _ports,
       quickPorts: _quick,
       missedPorts: _missed,
@@ -190,6 +193,7 @@ export class StatusReporter {
     const imageIntervalMs = entry.task?.spec.ContainerSpec?.Healthcheck?.Interval
       ? 0
       : (view.container?.intervalMs ?? entry.status.imageIntervalMs)
+    const health = isTerminal(state) ? undefined : reportedHealth(entry)
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
     const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
     const databasePath = (this.#leaderKeepsServers && entry.server?.subpath) || entry.status.databasePath
@@ -198,6 +202,7 @@ export class StatusReporter {
       ...(databaseTarget && { databaseTarget }),
       ...(databasePath && { databasePath }),
       ...(isNotReady && { isNotReady }),
+      ...(health && { health }),
       ...(imageStartPeriodMs && { imageStartPeriodMs }),
       ...(imageIntervalMs && { imageIntervalMs }),
       ...(checkWaitMs && { checkWaitMs }),
@@ -215,6 +220,13 @@ export class StatusReporter {
  */
 function later(status: TaskStatus): TaskStatus {
   return { ...status, timestamp: formatTime(parseTime(status.timestamp) + 1) }
+}
+
+function reportedHealth({ task, status, container }: TaskEntry): TaskStatus['health'] {
+  if (typeof container !== 'object' || container.state !== 'running') return status.health
+  const { health } = container
+  const isImplied = health === 'starting' && Boolean(task?.spec.ContainerSpec?.Healthcheck?.Test?.length)
+  return health === 'none' || (isImplied && status.state !== 'running') ? undefined : health
 }
 
 /**

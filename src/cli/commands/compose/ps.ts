@@ -27,7 +27,9 @@ const SHORT_ID = 12
 
 export async function ps(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const states = statesOf(flags)
-  const { stack, services } = await deployedServices(context, flags, names)
+  const { stack, services } = await (flags.maybe('orphans') === 'false'
+    ? deployedServices(context, flags, names)
+    : deployedServices(context, flags, names, 'project'))
   const client = await context.client()
   const [tasks, nodes] = await Promise.all([
     client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) }),
@@ -54,7 +56,7 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
     .concat(services.flatMap((one) => outsideRow(stack, one, tasks)))
     .filter(({ State }) => (states.length > 0 ? states.includes(State) : flags.on('all') || State !== 'exited'))
     .sort((a, b) => compareText(a.Name, b.Name))
-  if (flags.on('services'))
+  if (flags.on('services') && !flags.on('quiet'))
     return void context.stdout.write([...new Set(replicas.map(({ Service }) => `${Service}\n`))].join(''))
   const fields = ['Name', 'Image', 'Service', 'Node', 'Status', 'Ports']
   printListing(context, {
@@ -116,10 +118,9 @@ function stateOf(
   node: NodeJson | undefined,
   nowMs: number,
 ): Pick<Replica, 'State' | 'Health' | 'Status' | 'ExitCode'> {
-  const { Status, Spec, Failures } = task
+  const { Status, Failures } = task
   const age = humanDuration(nowMs - parseTime(Status.Timestamp ?? ''))
   const { ExitCode = 0 } = Status.ContainerStatus ?? {}
-  const [check = 'NONE'] = Spec?.ContainerSpec?.Healthcheck?.Test ?? []
   const other = (State: string, text: string): ReturnType<typeof stateOf> => ({
     State,
     Health: '',
@@ -131,9 +132,16 @@ function stateOf(
   if (isTerminal(Status.State)) return other('exited', `Exited (${ExitCode}) ${age} ago`)
   if (Status.State !== 'running' && Status.State !== 'starting')
     return Failures ? other('restarting', 'Restarting') : other('created', Status.Err || 'Created')
-  const Health =
-    check === 'NONE' ? '' : Status.State === 'starting' ? 'starting' : Status.NotReady ? 'unhealthy' : 'healthy'
-  return { State: 'running', Health, Status: `Up ${age}${Health && ` (${Health})`}`, ExitCode }
+  const Health = Status.Health ?? healthBySpec(task)
+  const note = Health === 'starting' ? ' (health: starting)' : Health && ` (${Health})`
+  return { State: 'running', Health, Status: `Up ${age}${note}`, ExitCode }
+}
+
+/** An older manager sends no health. */
+function healthBySpec({ Spec, Status }: TaskJson): string {
+  const [check = 'NONE'] = Spec?.ContainerSpec?.Healthcheck?.Test ?? []
+  if (check === 'NONE') return ''
+  return Status.State === 'starting' ? 'starting' : Status.NotReady ? 'unhealthy' : 'healthy'
 }
 
 function portsText({ Spec, Endpoint }: ServiceJson): string {
