@@ -36,6 +36,7 @@ import { stopAtField } from '../tasks/stop-time.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
+import { continuedLog } from './continued-log.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { MoveReasons, movingVolume, partnersOf } from './reasons.ts'
@@ -369,7 +370,8 @@ export class ServicePlan {
     const service = kept ?? this.service
     this.#isIrreversible ||= this.isMigration
     const bare = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
-    const task = this.#inTurnOnData(service, withTasksBeside(this.#view, service, bare))
+    const log = continuedLog(service, bare, before ?? this.#view.get('task', request.origin.predecessorId ?? ''))
+    const task = this.#inTurnOnData(service, withTasksBeside(this.#view, service, { ...bare, ...log }))
     const object: Task = kept ? { ...task, endpoint: kept.endpoint, hasKeptVersion: true } : task
     return { kind: 'create', object: withRejections(this.#view, this.withPorts(object)) }
   }

@@ -66,7 +66,7 @@ function hasNewCredentials({ registryAuth, previousRegistryAuth, previousSpec }:
   return previousSpec !== undefined && registryAuth !== '' && registryAuth !== previousRegistryAuth
 }
 
-function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
+export function differenceOf({ spec, httpRole }: Service, task: Task): Difference {
   // The proxy cannot reach a task that was created before the service's first route.
   if (httpRole && !task.httpRole) return 'other'
   if (!sameContainerOptions(spec.Labels, task.serviceLabels)) return 'other'

@@ -11,6 +11,7 @@ import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
 import { isBypassed, isBypassedAsMissing } from '../../../src/manager/tasks/missing-node.ts'
 import { checkHostname } from '../checks/cluster-hostnames.ts'
+import { checkLogVersion } from '../checks/cluster-logs.ts'
 import { checkStopped } from '../checks/cluster-stops.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
@@ -125,6 +126,7 @@ export class ClusterCheckers {
     if (next?.kind === 'service' || next?.kind === 'task') checkAddresses(next, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'move') checkMove(next, store)
     if (next?.kind === 'task') checkExitCode(next)
+    if (next?.kind === 'task' && old === undefined) checkLogVersion(next, store)
     if (next?.kind === 'node') checkNode(next, store)
     if (next?.kind === 'node' && old?.kind === 'node') checkBypass(old, next)
     if (next?.kind === 'node' && old?.kind === 'node') checkPinnedRecord(old, next, store)

@@ -4,6 +4,7 @@
 import { PUBLISH_LABEL_PREFIX, publishLabel } from '../../../src/api/networks/publish-addresses.ts'
 import { staticAddresses, staticAddressLabel } from '../../../src/api/networks/static-addresses.ts'
 import type { Network, Node, Service } from '../../../src/api/objects.ts'
+import { forcedUpdate } from '../../../src/api/services/forced-update.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import type { Labels, PortConfig, ServiceSpec, SwarmSpec, UpdateConfig } from '../../../src/api/spec.ts'
 import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
@@ -361,7 +362,7 @@ export class Operator {
       return { text: `scale ${name} to ${Replicas}`, scope, perform: update(next) }
     }
     if (kind < 0.7) {
-      const ForceUpdate = (spec.TaskTemplate?.ForceUpdate ?? 0) + 1
+      const ForceUpdate = forcedUpdate(spec.TaskTemplate, kind < 0.67 ? 'restart' : 'recreate')
       const next = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } }
       return { text: `force ${name}`, scope, image: next, perform: update(next) }
     }

@@ -21,6 +21,7 @@ export type ClusterProperty =
   | 'a database runs only on its data'
   | 'one database server at a time'
   | 'a replica with data keeps its host name'
+  | 'a replica has one log for each version'
   | 'depends_on'
   | 'a name leads outside only after the last task'
   | 'no automatic rollback changes the outside host'
