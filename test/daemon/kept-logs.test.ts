@@ -1,63 +1,26 @@
 // `service logs` and `job logs` with the production keepers of two nodes: which kept logs a caller gets, and in which form.
 
 import t from 'tap'
-import { LogSearch } from '../../src/api/logs/log-search.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { keptLogSettings } from '../../src/api/settings/cluster-settings.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
-import { silentLog } from '../../src/lib/log.ts'
-import { SystemClock } from '../../src/lib/time/clock.ts'
-import { LogKeeper } from '../../src/worker/logs/log-keeper.ts'
-import { streamSource } from '../../src/worker/streams/stream-server.ts'
 import { replicatedSpec } from '../manager/support/small-cluster.ts'
-import { containerOf, logLine, memoryFolder, SimulatedLogs } from '../sim/machine/simulated-logs.ts'
+import { logLine } from '../sim/machine/simulated-logs.ts'
 import { ask } from '../support/api-client.ts'
-import { aSecret, aTask, statusOf } from '../support/objects.ts'
+import { aSecret, aTask } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
+import { logNodes } from './support/log-nodes.ts'
 
 const served = await ServedCluster.start(t)
 const { cluster, access } = served
-const clock = new SystemClock({ unref: true })
-const { signal } = new AbortController()
-
-function startNode() {
-  const engine = new SimulatedLogs()
-  const parts = { executor: engine, clock }
-  const logs = new LogKeeper({
-    ...parts,
-    safeguards: engine,
-    folder: memoryFolder(),
-    pressure: () => [],
-    log: silentLog,
-  })
-  void logs.run(signal)
-  logs.set(keptLogSettings(undefined))
-  const tasks = { container: () => undefined, isUnseen: () => false, waitForContainer: async () => undefined }
-  return { ...parts, logs, tasks, search: new LogSearch(clock), dataPlane: undefined, proxies: undefined }
-}
-
-const nodes = { n1: startNode(), n2: startNode() }
-const nodeOf = (id: string) => nodes[id as keyof typeof nodes]
-let streams = 0
-access.keptLogs = (nodeId, request, inner) => {
-  streams++
-  return streamSource(nodeOf(nodeId), request, inner)
-}
-access.logs = ({ id, nodeId }, options) =>
-  streamSource(nodeOf(nodeId), { kind: 'task-logs', taskId: id, options }, signal)
+const { opened, writes } = logNodes(access)
 
 /** The task writes lines at these seconds, and its container is removed. */
-async function lives(task: Task, lines: Readonly<Record<number, string>>): Promise<void> {
-  const { executor, logs } = nodeOf(task.nodeId)
-  const container = containerOf(task.id, 'exited')
-  executor.lines.set(
-    task.id,
+function lives(task: Task, lines: Readonly<Record<number, string>>): Promise<void> {
+  return writes(
+    task,
     Object.entries(lines).map(([second, text]) => logLine(Number(second) * 1000, text)),
   )
-  logs.onChange(container, { ...task, status: statusOf('running') })
-  await logs.beforeRemoval(container, signal)
-  executor.lines.delete(task.id)
-  logs.onGone(container)
 }
 
 function forgotten(letter: string, serviceName: string, stack: string, over: Partial<Task> = {}): Task {
@@ -85,9 +48,9 @@ await lives(forgotten('d', 'gone', 'shop'), { 1: 'farewell' })
 await lives(stored, { 4: 'four', 8: 'eight' })
 
 t.test('forgotten tasks are merged by time, each line once', async (t) => {
-  streams = 0
+  opened.keptStreams = 0
   t.same(await texts('web'), ['one', 'two', 'three', 'four', 'five', 'six', 'eight'])
-  t.equal(streams, 2, 'one stream for each node')
+  t.equal(opened.keptStreams, 2, 'one stream for each node')
   t.match(
     (await logs('--details', '-t', 'web')).stdout,
     '00:00:02.000000000Z web.2.bbbbbbbbbbbb@n2    | env=hidden two\n',

@@ -15,13 +15,31 @@ export interface LogOrigin {
    */
   readonly stack?: string | undefined
   readonly jobIteration?: number | undefined
+  /** by `logVersionOf`; undefined if an older node has kept the log, or the node no longer knew the task */
+  readonly logVersion?: number | undefined
   /** ids of the task's secrets, whose values can then be masked in the log; undefined if they are not known */
   readonly secretIds?: readonly string[] | undefined
 }
 
+/** The logs of one slot. */
+export interface LogPart {
+  readonly slot: number
+  /** by `logVersionOf`; undefined: all */
+  readonly versions?: readonly number[] | undefined
+}
+
+/** The logs of an existing service; with `name`, also those of removed services that had this name in `stack`. */
+export interface ServiceSubject {
+  readonly kind: 'service'
+  readonly id: string
+  readonly name?: string
+  readonly stack?: string | undefined
+  /** Only these. A node below feature level 18 ignores the list. */
+  readonly parts?: readonly LogPart[]
+}
+
 export type LogSubject =
-  /** the logs of an existing service; with `name`, also those of removed services that had this name in `stack` */
-  | { readonly kind: 'service'; readonly id: string; readonly name?: string; readonly stack?: string | undefined }
+  | ServiceSubject
   | { readonly kind: 'run'; readonly serviceId: string; readonly jobIteration: number }
   /** the logs of a removed service; `text` is its name or its whole id */
   | { readonly kind: 'removed-service'; readonly text: string }
@@ -83,12 +101,16 @@ export function selectLogs<T extends { readonly origin: LogOrigin }>(
 }
 
 function isAbout(
-  { taskId, serviceId, serviceName, slot, stack, jobIteration }: LogOrigin,
+  { taskId, serviceId, serviceName, slot, stack, jobIteration, logVersion = -1 }: LogOrigin,
   subject: LogSubject,
 ): boolean {
   switch (subject.kind) {
-    case 'service':
-      return serviceId === subject.id || (serviceName === subject.name && stack === subject.stack)
+    case 'service': {
+      const isOwn = ({ versions, ...part }: LogPart): boolean =>
+        part.slot === slot && (versions?.includes(logVersion) ?? true)
+      const isOfService = serviceId === subject.id || (serviceName === subject.name && stack === subject.stack)
+      return isOfService && (subject.parts?.some(isOwn) ?? true)
+    }
     case 'run':
       return serviceId === subject.serviceId && jobIteration === subject.jobIteration
     case 'removed-service':

@@ -11,6 +11,7 @@ import { encodeDetails, encodeFrame, STREAM } from '../../api/logs/log-frames.ts
 import type { Task } from '../../api/objects.ts'
 import { maskedSecretIds } from '../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { logVersionOf } from '../../api/tasks/log-version.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { parseBytes } from '../../lib/go-text/units.ts'
@@ -168,7 +169,17 @@ export interface LogSafeguards {
   originOf(container: ObservedContainer, signal: AbortSignal): Promise<LogOrigin>
 }
 
-export function originOf({ id, serviceId, serviceName, slot, serviceLabels, jobIteration, spec }: Task): LogOrigin {
+export function originOf(task: Task): LogOrigin {
+  const { id: taskId, serviceId, serviceName, slot, serviceLabels, jobIteration, spec } = task
   const secretIds = maskedSecretIds(spec.ContainerSpec)
-  return { taskId: id, serviceId, serviceName, slot, stack: serviceLabels[STACK_LABEL], jobIteration, secretIds }
+  return {
+    taskId,
+    serviceId,
+    serviceName,
+    slot,
+    stack: serviceLabels[STACK_LABEL],
+    jobIteration,
+    logVersion: logVersionOf(task),
+    secretIds,
+  }
 }

@@ -19,7 +19,7 @@ export async function attach(context: Context, flags: Flags, services: readonly 
   const following = Object.create(context, { interrupted: { value: () => signal } }) as Context
   const names = services.map(({ service }) => service.Spec.Name ?? '')
   const waiting = untilAllCompleted(context, names, signal).then(() => sleep(context.clock, LAST_LINES_MS, signal))
-  const ended = [printLogs(following, withFlags(flags, { follow: true }), services), waiting]
+  const ended = [printLogs(following, withFlags(flags, { follow: true }), services, context.stderr), waiting]
   await Promise.all(ended.map((one) => one.finally(() => done.abort())))
   if (context.interrupted().aborted)
     context.stderr.write(`The project keeps running. To stop it: ${PROGRAM} compose down\n`)

@@ -11,13 +11,19 @@ import { deployedServices, type ProjectService } from './services.ts'
 export async function logs(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   await orEngineCommands(
     context,
-    async () => printLogs(context, flags, (await deployedServices(context, flags, names)).services),
+    // As in Compose, both streams of a container go to standard output.
+    async () => printLogs(context, flags, (await deployedServices(context, flags, names)).services, context.stdout),
     async () => ({ isMeant: await isOfServices(context, flags, names), wordsFor: logsWords(flags) }),
   )
 }
 
-/** As in Compose, both streams of a container go to standard output. */
-export async function printLogs(context: Context, flags: Flags, services: readonly ProjectService[]): Promise<void> {
+/** @param stderr gets the standard error of the containers */
+export async function printLogs(
+  context: Context,
+  flags: Flags,
+  services: readonly ProjectService[],
+  stderr: Context['stderr'],
+): Promise<void> {
   const width = Math.max(0, ...services.map(({ key }) => `${key}-1`.length))
   const index = flags.int('index')
   const print = ({ key, service: { Spec } }: ProjectService): Promise<void> => {
@@ -25,7 +31,7 @@ export async function printLogs(context: Context, flags: Flags, services: readon
     const prefixOf = (slot: string, node: string): string =>
       `${`${key}-${slot === '0' ? node : slot}`.padEnd(width)}  | `
     const target = index ? `${Spec.Name}.${index}` : (Spec.Name ?? '')
-    return serviceLogs(context, withFlags(flags, { raw }), [target], { prefixOf, stderr: context.stdout })
+    return serviceLogs(context, withFlags(flags, { raw }), [target], { prefixOf, stderr, isByReplica: true })
   }
   if (flags.on('follow')) await Promise.all(services.map(print))
   else for (const service of services) await print(service)

@@ -2,7 +2,7 @@
 
 import type { Command } from '../../command.ts'
 import { listType, quietFlag, textType } from '../../line/flags.ts'
-import { logsFlags } from '../service/logs-flags.ts'
+import { logsFlags, tailFlag } from '../service/logs-flags.ts'
 import { accepted, composeCommand, each, indexFlag, SERVICES, switchFlag } from './flags.ts'
 
 const FROM_COMPOSE = 'use `docker compose config` for that'
@@ -33,7 +33,9 @@ export const reportCommands: readonly Command[] = [
     summary: 'Show the output of the services',
     examples: '  swarmctl compose logs -f --tail 20 web',
     flags: [
-      ...logsFlags.filter(({ name }) => ['follow', 'since', 'tail', 'timestamps', 'until'].includes(name)),
+      ...logsFlags.filter(({ name }) => ['follow', 'since', 'timestamps', 'until'].includes(name)),
+      switchFlag('earlier', 'Also show the versions that up has replaced or down has removed'),
+      tailFlag('Number of lines to show from the end of the log of each replica'),
       indexFlag,
       switchFlag('no-log-prefix', 'Print only the lines themselves'),
       ...accepted('no-color'),
@@ -51,10 +53,10 @@ export const reportCommands: readonly Command[] = [
       { name: 'filter', type: listType, help: 'Show only those with status=STATE' },
       { name: 'format', type: textType, help: 'Print as "table", "json" or with a Go template' },
       switchFlag('no-trunc', 'Do not shorten ids'),
+      switchFlag('orphans', 'Also show services of other files and profiles (default true)'),
       quietFlag('Only display container IDs'),
       switchFlag('services', 'Only display the services'),
       { name: 'status', type: listType, help: 'Show only this state: running, restarting, created, exited or dead' },
-      ...accepted('orphans'),
     ],
     hasDryRun: true,
     run: async (...given) => (await import('./ps.ts')).ps(...given),

@@ -41,6 +41,8 @@ const LOGS_CUT =
 /** How `swarmctl compose logs` differs. */
 export interface LogStyle {
   readonly prefixOf?: (slot: string, node: string) => string
+  /** whether each replica has one log, that of its deployed version; an older leader sends those of the tasks */
+  readonly isByReplica?: true
   /** gets the standard error of the tasks */
   readonly stderr?: Context['stdout']
 }
@@ -71,6 +73,7 @@ export async function logs(
       ignorecase: flags.on('ignore-case') ? '1' : undefined,
       kept: flags.on('no-kept') ? undefined : '1',
       earlier: flags.on('earlier') ? '1' : undefined,
+      replicas: style.isByReplica ? '1' : undefined,
       timestamps: flags.on('timestamps') ? '1' : undefined,
       follow: flags.on('follow') ? '1' : undefined,
       tail: flags.maybe('tail') ?? 'all',

@@ -26,8 +26,9 @@ import { parseUnixTime } from '../../engine/events-route.ts'
 import { type Call, flagParameter, parameter, writeChunk } from '../../http/call.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { followService, hasLogs } from './logs-route.ts'
+import { followService } from './logs-route.ts'
 import { mergeLogs, type TimedLine } from './merge-logs.ts'
+import { hasLogs } from './replica-logs.ts'
 import { LEAD_LOST, type LogOutput, whileLeading } from './while-leading.ts'
 
 type Reader = LogOutput & Pick<Call, 'rights'>

@@ -13,7 +13,7 @@ import type { StreamAccess } from '../../cluster-access.ts'
 
 export interface KeptRequest {
   readonly nodes: readonly Node[]
-  readonly subject: LogSubject
+  readonly subjectOn: (node: Node) => LogSubject
   readonly stacks: readonly string[] | undefined
   /** the tasks that are still in the store; their logs are read separately */
   readonly stored: readonly Task[]
@@ -28,6 +28,8 @@ export interface KeptRun {
 
 export interface KeptStream {
   readonly nodeId: string
+  /** the slots whose logs the node has found */
+  readonly slots: readonly number[]
   readonly read: () => AsyncIterable<readonly KeptRun[]>
 }
 
@@ -52,7 +54,7 @@ export function nodeName({ description, id }: Node): string {
 /** Resolves when every node has said which logs it has, or has timed out. */
 export async function openKeptLogs(
   { cluster, clock }: { readonly cluster: StreamAccess; readonly clock: Clock },
-  { nodes, subject, stacks, stored, options }: KeptRequest,
+  { nodes, subjectOn, stacks, stored, options }: KeptRequest,
   signal: AbortSignal,
 ): Promise<KeptLogs> {
   const scope = new Scope(signal)
@@ -60,6 +62,7 @@ export async function openKeptLogs(
   const missing: string[] = []
   const all: NodeStream[] = []
   const open = async (node: Node): Promise<NodeStream[]> => {
+    const subject = subjectOn(node)
     const query: KeptQuery = { subject, stacks, except: storedOn.get(node.id)?.map(({ id }) => id) ?? [] }
     const answered = new AbortController()
     try {
@@ -73,6 +76,7 @@ export async function openKeptLogs(
       const silence = sleep(clock, ANSWER_MS, answered.signal).then(() => undefined)
       const count = await Promise.race([stream.begin(), silence])
       if (count === undefined) throw new Error('it does not answer')
+      if (count > 0 && !canSelect(node, subject)) throw new Error('its swarmd is too old to sort them by replica')
       return count > 0 ? [stream] : []
     } catch (error) {
       missing.push(`${nodeName(node)}: ${errorMessage(error)}`)
@@ -87,6 +91,7 @@ export async function openKeptLogs(
   return {
     streams: found.map((stream, at) => ({
       nodeId: stream.nodeId,
+      slots: stream.slots,
       read: async function* () {
         yield* stream.lines((await surplus)[at]!)
       },
@@ -97,6 +102,10 @@ export async function openKeptLogs(
       await Promise.all(all.map((stream) => stream.close()))
     },
   }
+}
+
+function canSelect({ olderLevel = Infinity }: Node, subject: LogSubject): boolean {
+  return subject.kind !== 'service' || !subject.parts || olderLevel >= LEVELS.stopTimes
 }
 
 /** Each node sends its own last `tail` lines. Returns, for each node, how many of these are not among the last `tail` lines overall. */
@@ -127,6 +136,10 @@ class NodeStream {
 
   get isEmpty(): boolean {
     return this.#origins?.length === 0
+  }
+
+  get slots(): readonly number[] {
+    return [...new Set(this.#origins?.map(({ slot }) => slot))]
   }
 
   /** Reads the list of the node's matching logs, and returns their number. */

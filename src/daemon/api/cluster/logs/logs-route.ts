@@ -6,7 +6,6 @@ import { GREP_HEADER, MISSING_HEADER } from '../../../../api/logs/log-headers.ts
 import type { LogOptions } from '../../../../api/logs/log-options.ts'
 import { compileGrep, LogSearch } from '../../../../api/logs/log-search.ts'
 import { type Task, taskName } from '../../../../api/objects.ts'
-import { compareTaskStates } from '../../../../api/spec.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { backoffMs } from '../../../../lib/async/backoff.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
@@ -18,10 +17,12 @@ import { parseUnixTime } from '../../engine/events-route.ts'
 import { breakOff, type Call, flagParameter, parameter, writeChunk } from '../../http/call.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { type KeptStream, keepsLogs, nodeName, openKeptLogs } from './kept-log-streams.ts'
+import { keepsLogs, nodeName } from './kept-log-streams.ts'
 import { LogLines } from './log-lines.ts'
+import { type LogPlan, planLogs } from './log-plan.ts'
 import type { LogSource } from './log-source.ts'
 import { type Log, mergeLogs, type TimedLine } from './merge-logs.ts'
+import { hasLogs, hasStarted } from './replica-logs.ts'
 import { LEAD_LOST, type LogOutput, whileLeading } from './while-leading.ts'
 
 type Server = Pick<ServerContext<StateAccess & StreamAccess>, 'cluster' | 'clock'>
@@ -30,7 +31,7 @@ interface Reading {
   readonly source: LogSource
   readonly options: LogOptions
   readonly lines: LogLines
-  readonly kept: readonly KeptStream[]
+  readonly plan: LogPlan
 }
 
 interface LogProblem {
@@ -78,40 +79,34 @@ function logOptions(call: Call): LogOptions {
   return { follow, tail: lines, since, until, stdout, stderr, details, ...(grep.pattern !== '' && { grep }) }
 }
 
-/** Only a task that has had a container can have logs. */
-export function hasLogs(task: Task): boolean {
-  return task.nodeId !== '' && task.status.container !== undefined
-}
-
 export async function streamLogs(call: Call, server: Server, state: ManagerState, source: LogSource): Promise<void> {
   const options = logOptions(call)
   if (options.grep) await compileGrep(options.grep)
   const lines = new LogLines(call, state.view, !source.tty)
-  const { subject, tasks: stored } = source
-  const request = { nodes: wholeView(state.view).list('node'), stacks: call.rights.stacks, stored }
-  const kept =
-    subject && (await openKeptLogs(server, { ...request, subject, options: lines.asked(options) }, call.signal))
+  const request = { server, nodes: wholeView(state.view).list('node'), stacks: call.rights.stacks, signal: call.signal }
+  const plan = await planLogs({ ...request, options: lines.asked(options) }, source)
+  const { kept } = plan
   try {
-    if (source.notFound && !kept?.streams.length) throw notFound(source.notFound, kept?.missing ?? [])
+    if (source.notFound && kept.streams.length === 0) throw notFound(source.notFound, kept.missing)
     call.response.writeHead(200, {
       'Content-Type':
         !source.tty && call.version >= 42
           ? 'application/vnd.docker.multiplexed-stream'
           : 'application/vnd.docker.raw-stream',
       ...(options.grep && { [GREP_HEADER]: '1' }),
-      ...(kept?.missing.length && { [MISSING_HEADER]: encodeURIComponent(missingText(kept.missing)) }),
+      ...(kept.missing.length > 0 && { [MISSING_HEADER]: encodeURIComponent(missingText(kept.missing)) }),
     })
     call.response.flushHeaders()
-    endWhenHidden(call, state, source.serviceId ?? stored[0]?.serviceId ?? '')
+    endWhenHidden(call, state, source.serviceId ?? source.tasks[0]?.serviceId ?? '')
     const problems: LogProblem[] = []
     const send = async (output: LogOutput): Promise<void> => {
-      problems.push(...(await relayLogs(output, server, state, { source, options, lines, kept: kept?.streams ?? [] })))
+      problems.push(...(await relayLogs(output, server, state, { source, options, lines, plan })))
     }
     if (!options.follow) await send(call)
     else if (!(await whileLeading(server, call, send))) problems.push({ text: LEAD_LOST, hadBegun: false })
     await finish(call, server, source, problems)
   } finally {
-    await kept?.close()
+    await kept.close()
   }
 }
 
@@ -150,7 +145,7 @@ async function relayLogs(
   output: LogOutput,
   { cluster, clock }: Server,
   state: ManagerState,
-  { source, options, lines, kept }: Reading,
+  { source, options, lines, plan }: Reading,
 ): Promise<readonly LogProblem[]> {
   const problems: LogProblem[] = []
   const noted = (what: string, nodeId: string, open: Log): Log =>
@@ -179,7 +174,7 @@ async function relayLogs(
     }
     const isWanted = () => !output.signal.aborted && state.view.get('task', task.id) !== undefined
     const pause = (delayMs: number) => sleep(clock, delayMs, output.signal)
-    const asked = lines.asked(options)
+    const asked = { ...lines.asked(options), tail: plan.tailOf(task) }
     return noted(`task ${taskName(task)}`, task.nodeId, () =>
       followedId === undefined ? open(asked) : reopening(open, asked, isWanted, pause),
     )
@@ -188,16 +183,18 @@ async function relayLogs(
     ? { timeoutMs: FOLLOW_TIMEOUT_MS, openingMax: Infinity, liveFromUs: clock.wallMs() * 1000 }
     : { timeoutMs: TIMEOUT_MS, openingMax: OPENING_MAX, liveFromUs: Infinity }
   // The kept logs are the oldest, so they are merged with the first batch of tasks.
-  const unsent = kept.map((stream) => noted('kept logs', stream.nodeId, () => lines.ofKept(stream)))
+  const unsent = plan.kept.streams.map((stream) => noted('kept logs', stream.nodeId, () => lines.ofKept(stream)))
   const relay = async (tasks: readonly Task[]) => {
     const logs = [...unsent.splice(0), ...tasks.map(logOf)]
     for await (const chunk of mergeLogs(logs, { clock, ...pace })) await writeChunk(output, chunk)
   }
   // The tasks are read again: one may have started while the nodes were asked for kept logs, and no later event would announce it.
-  const newer = followedId === undefined ? [] : state.view.tasksOfService(followedId)
-  const now = [...new Map([...source.tasks, ...newer].map((task) => [task.id, task])).values()]
+  const { replicas } = source
+  const isToCome = (task: Task): boolean => !replicas || (replicas.isToCome(task) && hasStarted(task))
+  const newer = followedId === undefined ? [] : state.view.tasksOfService(followedId).filter(isToCome)
+  const now = [...new Map([...plan.tasks, ...newer].map((task) => [task.id, task])).values()]
   const tasks = now.filter(hasLogs).sort((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))
-  if (followedId !== undefined) await followService(output, state, followedId, tasks, relay)
+  if (followedId !== undefined) await followService(output, state, followedId, tasks, relay, isToCome)
   else
     for (let at = 0; at === 0 || at < tasks.length; at += SORTED_TASKS_MAX)
       await relay(tasks.slice(at, at + SORTED_TASKS_MAX))
@@ -249,6 +246,7 @@ export function followService(
   serviceId: string,
   tasks: readonly Task[],
   relay: (tasks: readonly Task[]) => Promise<void>,
+  isToCome: (task: Task) => boolean = () => true,
 ): Promise<void> {
   const known = new Set(tasks.map(({ id }) => id))
   return new Promise((resolve) => {
@@ -271,7 +269,7 @@ export function followService(
       for (const { new: next, id, objectKind } of events) {
         if (objectKind === 'service' && id === serviceId) settle()
         if (next?.kind !== 'task' || next.serviceId !== serviceId || known.has(next.id)) continue
-        if (!hasLogs(next) || compareTaskStates(next.status.state, 'starting') < 0) continue
+        if (!hasStarted(next) || !isToCome(next)) continue
         known.add(next.id)
         start([next])
       }
