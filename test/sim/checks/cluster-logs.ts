@@ -1,5 +1,6 @@
 // A task continues the log of the one that it replaces, unless it runs another version.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { Task } from '../../../src/api/objects.ts'
 import { recreationsOf } from '../../../src/api/services/forced-update.ts'
 import { logVersionOf } from '../../../src/api/tasks/log-version.ts'
@@ -13,10 +14,14 @@ export function checkLogVersion(task: Task, view: StoreView): void {
   const before = view.get('task', task.origin?.predecessorId ?? '')
   if (!before) return
   const isContinued = logVersionOf(before) === logVersionOf(task)
-  if (before.specVersion === task.specVersion && !isContinued)
+  if (isDeepStrictEqual(settingsOf(before), settingsOf(task)) && !isContinued)
     throw new ClusterViolation(ONE_LOG, `${task.id} has the spec of ${before.id}, and begins a new log`)
   if (isContinued && containerOf(before) !== containerOf(task))
     throw new ClusterViolation(ONE_LOG, `${task.id} continues the log of ${before.id}, which is of another version`)
+}
+
+function settingsOf({ spec, serviceLabels, endpoint, httpRole }: Task): unknown {
+  return [{ ...spec, ForceUpdate: recreationsOf(spec) }, serviceLabels, endpoint?.spec, httpRole]
 }
 
 function containerOf({ spec }: Task): string {
