@@ -106,6 +106,7 @@ t.test("a project's name without a file means the deployed project", async (t) =
   process.chdir(served.folder)
   t.match(await compose('start'), { exitCode: 1, stderr: 'no compose.yaml' })
   t.match(await compose('-p shop start wbe'), { exitCode: 1, stderr: 'no such service: wbe' })
+  for (const verb of ['rm -sf', 'kill', 'down -v']) await must(`-p shop ${verb} gone`)
   await must('start', { COMPOSE_PROJECT_NAME: 'shop' })
   t.same(stopped(), [])
   await must('down', { COMPOSE_PROJECT_NAME: 'shop' })

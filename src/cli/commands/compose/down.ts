@@ -9,7 +9,7 @@ import { doomedVolumes } from './doomed-volumes.ts'
 import { helperServices } from './helper-services.ts'
 import { wantsOrphansRemoved } from './remove-orphans.ts'
 import { removeVolumes, requireVolumeRights } from './remove-volumes.ts'
-import { deployedServices, orphanKeys } from './services.ts'
+import { orphanKeys, servicesToEnd } from './services.ts'
 import { stopSeconds } from './stop-seconds.ts'
 
 export async function down(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
@@ -17,14 +17,15 @@ export async function down(context: Context, flags: Flags, names: readonly strin
   const seconds = stopSeconds(flags)
   const hasVolumes = flags.on('volumes') || flags.on('volume')
   if (hasVolumes) await requireVolumeRights(context)
-  const selection = await deployedServices(context, flags, names, 'profiles')
+  const selection = await servicesToEnd(context, flags, names, 'profiles')
   const isDoomed = hasVolumes ? await doomedVolumes(context, flags, selection, names) : undefined
   const { stack, all, project } = selection
   const hasOrphans = wantsOrphansRemoved(flags, selection)
   const own = [...selection.keys, ...(hasOrphans ? orphanKeys(selection) : [])].map((key) => scopedName(stack, key))
   const helpers = own.flatMap((name) => helperServices(name, all))
   const services = all.filter((one) => own.includes(one.Spec.Name ?? '') || helpers.includes(one))
-  if (names.length > 0) await removeAndWait(context, stack, services, seconds)
+  if (names.length > 0 && services.length === 0) context.stderr.write(`Nothing found of ${names.join(', ')}\n`)
+  else if (names.length > 0) await removeAndWait(context, stack, services, seconds)
   else if (!project || hasOrphans || services.length === all.length) await removeProject(context, stack, seconds)
   else {
     await removeAndWait(context, stack, services, seconds)

@@ -1,16 +1,14 @@
 // Ends the containers of `compose run`, for `compose kill`.
 
-import type { TaskJson } from '../../../api/responses/docker-json.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { isTerminal } from '../../../api/spec.ts'
 import type { Context } from '../../command.ts'
-import { scopedName } from '../../compose/names.ts'
 import { ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { plannedFilters, removeServices } from '../stack/stack-objects.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { selectedContainers } from './containers.ts'
-import { oneOffJobs } from './helper-services.ts'
 import type { Selection } from './services.ts'
 
 /**
@@ -18,10 +16,7 @@ import type { Selection } from './services.ts'
  * or the user is no admin, the command's job is removed.
  * @throws {CliError}
  */
-export async function killOneOffs(context: Context, selection: Selection): Promise<void> {
-  const { stack, keys, all } = selection
-  const jobs = keys.flatMap((key) => oneOffJobs(scopedName(stack, key), all))
-  if (jobs.length === 0) return
+export async function killOneOffs(context: Context, selection: Selection, jobs: readonly ServiceJson[]): Promise<void> {
   const client = await context.client()
   const killed = new Set<string | undefined>()
   const containers = (await restrictedRole(client)) ? [] : await selectedContainers(context, selection)
@@ -30,7 +25,7 @@ export async function killOneOffs(context: Context, selection: Selection): Promi
     const answer = await client.text('POST', `${path}/kill`, { headers: CLUSTER_VIEW }).catch(ignoreDaemonError)
     if (answer !== undefined) killed.add(task.ServiceID)
   }
-  const filters = plannedFilters(stack)
+  const filters = plannedFilters(selection.stack)
   const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters })
   const hasEnded = (id: string): boolean => tasks.some((task) => task.ServiceID === id && isTerminal(task.Status.State))
   const rest = jobs.filter(({ ID }) => !killed.has(ID) && !hasEnded(ID))

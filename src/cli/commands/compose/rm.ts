@@ -10,7 +10,7 @@ import { plannedFilters, removeServices } from '../stack/stack-objects.ts'
 import { anonymousOf, type IsDoomed } from './doomed-volumes.ts'
 import { isUnconfirmed } from './is-unconfirmed.ts'
 import { removeVolumes, requireVolumeRights } from './remove-volumes.ts'
-import { deployedServices } from './services.ts'
+import { servicesToEnd } from './services.ts'
 import { stopInOrder } from './stop.ts'
 
 const RETRY = { everyMs: 1_000, withinMs: 10_000 }
@@ -18,7 +18,7 @@ const RETRY = { everyMs: 1_000, withinMs: 10_000 }
 export async function rm(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
   if (flags.on('volumes')) await requireVolumeRights(context)
-  const { stack, services } = await deployedServices(context, flags, names)
+  const { stack, services } = await servicesToEnd(context, flags, names)
   const doomed = services.filter(({ service }) => flags.on('stop') || service.StoppedAt)
   if (doomed.length === 0) return void context.stderr.write('No stopped containers\n')
   const chosen = doomed.map(({ service }): ServiceJson => service)

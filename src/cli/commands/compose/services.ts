@@ -55,14 +55,30 @@ export async function deployedServices(
   names: readonly string[],
   scope: Scope = 'active',
 ): Promise<Selection> {
+  const selection = await servicesToEnd(context, flags, names, scope)
+  const absent = absentNames(selection, names)
+  if (!selection.project && absent.length > 0) requireKnown(absent, await nearProject(context, flags))
+  return selection
+}
+
+/**
+ * Like `deployedServices`, for a command that a clean-up script repeats. Without a file, a name that is not deployed is no error, because
+ * its service may be removed already.
+ */
+export async function servicesToEnd(
+  context: Context,
+  flags: Flags,
+  names: readonly string[],
+  scope: Scope = 'active',
+): Promise<Selection> {
   const { name: stack, project } = await givenProject(context, flags)
   const client = await context.client()
   const all = await stackServices(client, stack)
   if (all.length === 0) await requireVisible(client, stack)
-  const deployed = deployedKeys(stack, all)
-  const absent = names.filter((name) => !deployed.includes(validKey(stack, name)))
-  if (absent.length > 0) requireKnown(absent, project ?? (await nearProject(context, flags)))
-  const meant = names.length > 0 ? names : project && scope !== 'project' ? namesOf(project, scope) : deployed
+  const absent = absentNames({ stack, all }, names)
+  if (project && absent.length > 0) requireKnown(absent, project)
+  const meant =
+    names.length > 0 ? names : project && scope !== 'project' ? namesOf(project, scope) : deployedKeys(stack, all)
   const keys = [...new Set(meant.map((name) => validKey(stack, name)))].sort(compareText)
   const services = keys.flatMap((key) => {
     const service = all.find(({ Spec }) => Spec.Name === `${stack}_${key}`)
@@ -87,6 +103,11 @@ function deployedKeys(stack: string, all: readonly ServiceJson[]): readonly stri
     .filter(({ Spec }) => !isStandInName(Spec.Name ?? ''))
     .map(({ Spec }) => (isRunService(Spec) ? ownerOfRunService(Spec.Name ?? '') : (Spec.Name ?? '')))
   return [...new Set(names.map((name) => name.slice(stack.length + 1)))].sort(compareText)
+}
+
+function absentNames({ stack, all }: Pick<Selection, 'stack' | 'all'>, names: readonly string[]): readonly string[] {
+  const deployed = deployedKeys(stack, all)
+  return names.filter((name) => !deployed.includes(validKey(stack, name)))
 }
 
 function requireKnown(names: readonly string[], project: FoundProject | undefined): void {
