@@ -427,6 +427,11 @@ export interface TaskStatus {
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
   /**
+   * What the running container's health check says. `starting` is left out if the spec names the check, so that an ordinary start costs no
+   * further write. An older leader drops it.
+   */
+  readonly health?: 'starting' | 'healthy' | 'unhealthy'
+  /**
    * The task has passed its node's early health check, but not yet the engine's. It may get traffic (`Task.mayServeEarly`), but it stays
    * `starting`, because only the engine's check proves that it works.
    */
@@ -524,6 +529,8 @@ export interface Task extends Base {
    * or waiting (manager/orchestrator/kept-version.ts). Otherwise each crash, reboot or drain would spread the version that has just failed.
    */
   readonly hasKeptVersion?: true
+  /** The `specVersion` with which the replica's log began, if that is not the task's own. Read it with `logVersionOf`. */
+  readonly logVersion?: number
   readonly serviceId: string
   /**
    * copies of the service's name and labels: workers do not receive services, and an orphaned task can outlive its

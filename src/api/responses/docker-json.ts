@@ -76,6 +76,8 @@ export interface TaskJson extends ObjectJson {
     readonly Cause?: TaskCause
     readonly Wait?: TaskWait
     readonly NotReady?: true
+    /** only while a container with a health check runs, be it the spec's check or the image's */
+    readonly Health?: 'starting' | 'healthy' | 'unhealthy'
     /** how often the task's node has restarted its container without a leader */
     readonly Restarts?: number
     /** a warning that the task runs, but may not be serving its clients */
