@@ -566,9 +566,10 @@ export interface Task extends Base {
   /**
    * Set on one-shot work, such as a migration, that may start a database server on the data of a service that waits for it. Two servers on
    * one directory would corrupt it, so the two never run at once (manager/tasks/server-steps.ts). `stops` names the services that stop for
-   * the task, and is empty outside a release. From feature level 17 on.
+   * the task, and is empty unless a release or a user has asked for the run. `isCut`: its service was killed after
+   * the task had been told to start, so its work may be half done. From feature level 17 on.
    */
-  readonly serverStep?: { readonly stops: readonly string[] }
+  readonly serverStep?: { readonly stops: readonly string[]; readonly isCut?: true }
   /** only on the task of a one-off command */
   readonly oneOff?: OneOffTask
   /** The task on the same node in whose network namespace this task runs (manager/tasks/pods.ts). It never changes. */

@@ -102,6 +102,8 @@ export interface TaskJson extends ObjectJson {
   readonly TurnAt?: string
   readonly AfterLostNode?: true
   readonly RetriedElsewhere?: true
+  /** The services that stop for this step. `IsCut`: it was killed before its end. */
+  readonly ServerStep?: { readonly Stops: readonly string[]; readonly IsCut?: true }
   /** only while the task outlives its service; the labels are those from the task's creation */
   readonly RemovedService?: { readonly Name: string; readonly Labels: Labels }
 }

@@ -15,7 +15,7 @@ import { servingHost } from '../tasks/external.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
-import { tasksSinceStop } from '../tasks/stopped-service.ts'
+import { tasksSinceStop, withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
@@ -131,7 +131,7 @@ function missingOf(
     case 'healthy':
       return tasks.some(isRunning) ? undefined : condition
     case 'completed':
-      return hasCompleted(service, tasks) ? undefined : condition
+      return hasCompleted(service, withoutTasksBeforeStop(service, tasks)) ? undefined : condition
   }
 }
 
