@@ -292,6 +292,11 @@ export interface Service extends Base {
   readonly hold?: string | undefined
   /** Set from `compose stop` until a start, an update or a deployment. The service has no tasks meanwhile. From feature level 17 on. */
   readonly stopped?: ServiceStop
+  /**
+   * Replaces the grace period of the tasks that the last change of the spec replaces or removes (manager/orchestrator/given-grace.ts).
+   * From feature level 18 on.
+   */
+  readonly stopGraceMs?: number | undefined
 }
 
 export interface ServiceStop {

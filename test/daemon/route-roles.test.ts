@@ -75,6 +75,7 @@ const OPEN: Readonly<Record<string, Open>> = {
   'GET /version': { to: EVERYBODY },
   'GET /info': { to: EVERYBODY },
   'GET /events': { to: EVERYBODY, query: '?since=0&until=1790000000', lists: 'STACK_spare' },
+  'GET /swarmd/feature-level': { to: EVERYBODY },
   'GET /nodes': { to: EVERYBODY },
   'GET /nodes/{id}': { to: EVERYBODY, id: NODE_ID },
   'GET /services': { to: EVERYBODY, query: '?status=true', lists: 'idSTACKservice' },

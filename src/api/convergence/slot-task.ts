@@ -23,11 +23,11 @@ export interface SlotTask
   > {
   readonly placement?: { readonly at: string }
   readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
-  readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced'>
+  readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced' | 'health'>
 }
 
 export function slotTask(task: TaskJson): SlotTask {
-  const { State, Message = '', Err = '', Cause, Wait, NotReady } = task.Status
+  const { State, Message = '', Err = '', Cause, Wait, NotReady, Health } = task.Status
   // The API also shows warnings and notices as the error of a running task.
   const isNotice = State === 'running' && !Cause?.HealthCheck && !NotReady
   return {
@@ -49,6 +49,7 @@ export function slotTask(task: TaskJson): SlotTask {
       ...(Cause && { cause: Cause }),
       ...(Wait && { wait: Wait }),
       ...(NotReady && { isNotReady: true }),
+      ...(Health && { health: Health }),
     },
   }
 }

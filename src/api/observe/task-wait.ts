@@ -78,6 +78,8 @@ export interface AwaitedService {
   readonly Until: DependencyCondition | 'created' | 'stopped'
   /** so the wait lasts until somebody scales the service */
   readonly HasNoReplicas?: true
+  /** so the wait also ends when the service fails */
+  readonly IsOptional?: true
 }
 
 export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {

@@ -50,6 +50,10 @@ export interface DeployRequest extends ReleaseOptions {
   readonly Restore?: boolean
   /** Starts the tasks again that have ended for good, as `docker compose up` starts stopped containers. Finished one-shot work stays. */
   readonly StartEnded?: boolean
+  /** Replaces the grace period of the tasks that the release replaces or scales down. Needs `LEVELS.stopTimes`. */
+  readonly StopSeconds?: number
+  /** The names of services whose steps fail with their first failed or unhealthy task, because the client can do without them. */
+  readonly Optional?: readonly string[]
 }
 
 /** The body of `POST /swarmd/stacks/{name}/rollback`. */

@@ -113,4 +113,8 @@ export interface ReleaseRecord {
   readonly isDetached: boolean
   /** the release's time limit; with 0, it times out only if its services make no progress */
   readonly timeoutMs: number
+  /** replaces the grace period of the tasks that the release replaces or scales down */
+  readonly stopGraceMs?: number
+  /** as `DeployRequest.Optional` */
+  readonly optional?: readonly string[]
 }

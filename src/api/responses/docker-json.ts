@@ -42,6 +42,8 @@ export interface ServiceJson extends ObjectJson {
   readonly UpdateOverdue?: true
   /** Only swarmd sends this field: since when `compose stop` keeps the service from running. */
   readonly StoppedAt?: string
+  /** Only swarmd sends this field: the time that the command behind the current update gives the old tasks to stop. */
+  readonly StopGraceMs?: number
   /** Only swarmd sends this field: the outside host that the service stands for. Docker and older versions ignore the label. */
   readonly External?: string
   readonly ServiceStatus?: {

@@ -24,7 +24,7 @@ import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from 
 import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
 import { stacksProblem } from '../rbac/user-json.ts'
-import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, parseDependencies } from '../stacks/depends-on.ts'
+import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, OPTIONAL_DEPENDENCIES_LABEL, parseDependencies, parseOptionalNames } from '../stacks/depends-on.ts'
 import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../stacks/former-hostnames.ts'
 import { flag, formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
@@ -213,6 +213,13 @@ export const SERVICE = {
       parseDependencies,
     ),
     role: 'deployer',
+  }),
+  optionalDependencies: row({
+    label: OPTIONAL_DEPENDENCIES_LABEL,
+    help: 'those services of `io.swarmctl.depends-on` that are awaited only until they fail',
+    format: formatOf(`names of services, separated by commas, ${MAX_DEPENDENCIES} at most`, [], parseOptionalNames),
+    role: 'deployer',
+    level: LEVELS.stopTimes,
   }),
   networkOf: row({
     label: 'io.swarmctl.network-of',

@@ -10,15 +10,24 @@ import type { Labels } from '../spec.ts'
  */
 export const DEPENDS_ON_LABEL = 'io.swarmctl.depends-on'
 
+/**
+ * Names those of the dependencies that are awaited only until they fail, separated by commas. It is a label of its own, because an older
+ * worker would drop the whole order if it met a new word in DEPENDS_ON_LABEL.
+ */
+export const OPTIONAL_DEPENDENCIES_LABEL = 'io.swarmctl.optional-dependencies'
+
 export type DependencyCondition = 'started' | 'healthy' | 'completed'
 
 export interface Dependency {
   /** full name of the service to wait for */
   readonly service: string
   readonly condition: DependencyCondition
+  /** `required: false` */
+  readonly isOptional?: true
 }
 
 const DEPENDENCY = /^([a-zA-Z0-9][a-zA-Z0-9_.-]*):(started|healthy|completed)$/
+const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/
 export const MAX_DEPENDENCIES = 100
 
 /** Parses the value of DEPENDS_ON_LABEL; undefined if it is invalid. */
@@ -31,12 +40,30 @@ export function parseDependencies(value: string): readonly Dependency[] | undefi
   return found.every((one) => one !== undefined) ? found : undefined
 }
 
+/** Parses the value of OPTIONAL_DEPENDENCIES_LABEL; undefined if it is invalid. */
+export function parseOptionalNames(value: string): readonly string[] | undefined {
+  const names = value.split(',').map((part) => part.trim())
+  return names.length <= MAX_DEPENDENCIES && names.every((name) => NAME.test(name)) ? names : undefined
+}
+
 /** The dependencies in a service's labels; empty if the label is absent or invalid. */
 export function dependenciesOf(labels: Labels | undefined): readonly Dependency[] {
   const value = labels?.[DEPENDS_ON_LABEL]
-  return value === undefined ? [] : (parseDependencies(value) ?? [])
+  if (value === undefined) return []
+  const optional = parseOptionalNames(labels?.[OPTIONAL_DEPENDENCIES_LABEL] ?? '') ?? []
+  return (parseDependencies(value) ?? []).map((one) =>
+    optional.includes(one.service) ? { ...one, isOptional: true } : one,
+  )
 }
 
-export function dependsOnText(dependencies: readonly Dependency[]): string {
-  return dependencies.map(({ service, condition }) => `${service}:${condition}`).join(',')
+export function dependencyLabels(dependencies: readonly Dependency[]): Labels {
+  const all = dependencies.map(({ service, condition }) => `${service}:${condition}`).join(',')
+  const optional = dependencies.flatMap(({ service, isOptional }) => (isOptional ? service : [])).join(',')
+  return { ...(all && { [DEPENDS_ON_LABEL]: all }), ...(optional && { [OPTIONAL_DEPENDENCIES_LABEL]: optional }) }
+}
+
+/** The services that one of these dependencies names as optional, and none as required. */
+export function onlyOptional(dependencies: readonly Pick<Dependency, 'service' | 'isOptional'>[]): readonly string[] {
+  const required = new Set(dependencies.flatMap(({ service, isOptional }) => (isOptional ? [] : service)))
+  return [...new Set(dependencies.map(({ service }) => service))].filter((name) => !required.has(name))
 }

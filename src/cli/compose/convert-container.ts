@@ -4,7 +4,7 @@
 import { containerLabel, containerOptionProblem } from '../../api/services/container-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
-import { DEPENDS_ON_LABEL, type DependencyCondition, dependsOnText } from '../../api/stacks/depends-on.ts'
+import { type Dependency, type DependencyCondition, dependencyLabels } from '../../api/stacks/depends-on.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
@@ -37,11 +37,12 @@ export function extraLabels(
     if (problem) throw new ComposeError(service.keyAt.get(key) ?? service.at, `${key}: ${problem}`)
     labels[label] = value
   }
-  const dependencies = needed.map(([name, { condition }]) => ({
+  const dependencies = needed.map(([name, { condition, required }]): Dependency => ({
     service: scopedName(stack, name),
     condition: CONDITIONS[condition],
+    ...(!required && { isOptional: true }),
   }))
-  return needed.length === 0 ? labels : { ...labels, [DEPENDS_ON_LABEL]: dependsOnText(dependencies) }
+  return { ...labels, ...dependencyLabels(dependencies) }
 }
 
 /** Maps the name of a label to its key in the Compose file, where the two names differ. */

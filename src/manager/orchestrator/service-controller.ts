@@ -1,6 +1,7 @@
 // The orchestrator: creates, replaces and stops tasks until they match the service's spec. This covers replicas, restarts, updates, jobs
 // and the removal of services. The controller's keys are service ids.
 
+import { isGraceSpent } from './given-grace.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { Allocator } from '../allocator/allocator.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
@@ -107,6 +108,8 @@ export class ServiceController implements Controller {
     grantEarlyTraffic(plan, tasks)
     for (const task of tasks) noteTask(plan, task)
     noteProvenVersion(plan, tasks)
+    if (plan.isEmpty && isGraceSpent(view, plan))
+      plan.updateService({ stopGraceMs: undefined })
     return plan.decision()
   }
 

@@ -3,6 +3,7 @@
 // started. After a stop, it waits again for those that start with it. Services that depend on each other in a circle do not wait, because none of them would ever start. In a pod,
 // every task of a joiner waits for a task of the owner.
 
+import { isGivenUp } from './failed-dependency.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
 import { externalHost } from '../../api/services/external-host.ts'
@@ -49,7 +50,8 @@ function unmetDependencies(view: StoreView, service: Service): readonly AwaitedS
   const unmet = (hasServed ? startingAgain(view, needed) : needed).flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
     const what = missingOf(view, service, one)
-    return what === undefined ? [] : [awaited(view, one.service, what)]
+    if (what === undefined || (one.isOptional && isGivenUp(view, service, one))) return []
+    return [{ ...awaited(view, one.service, what), ...(one.isOptional && { IsOptional: true as const }) }]
   })
   return unmet.filter((one, at) => unmet.findIndex(({ Name }) => Name === one.Name) === at)
 }

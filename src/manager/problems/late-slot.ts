@@ -98,7 +98,9 @@ function hadGivenUp(service: Service, { tasks }: EvaluatedSlot, before: Task | u
 
 function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number): number {
   const { StartPeriod = 0 } = task.spec.ContainerSpec?.Healthcheck ?? {}
-  const startingMs = STARTING_TIMEOUT_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + stopGraceMs(task.spec)
+  const before = predecessorOf(view, task)
+  const graceMs = Math.max(stopGraceMs(task.spec), before?.stopGraceMs ?? 0)
+  const startingMs = STARTING_TIMEOUT_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + graceMs
   if (isUnallocated(service, task)) return STALLED_TIMEOUT_MS
   const wait = taskWait(task, nowMs)?.For
   if (wait === 'readiness') return parseTime(task.meta.createdAt) + StartPeriod / 1e6 - parseTime(task.meta.updatedAt)
@@ -106,7 +108,6 @@ function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number)
   if (wait === 'volume-move' || (wait === 'volume' && view.volumesOfService(task.serviceName).some(isMoving)))
     return Number.POSITIVE_INFINITY
   // Allow the longer timeout while the predecessor still runs, because it may hold the port or the memory that the task needs.
-  const before = predecessorOf(view, task)
   const isHeldUp = before !== undefined && mayRun(before) && view.get('node', before.nodeId)?.status.state === 'ready'
   return isHeldUp ? startingMs : STALLED_TIMEOUT_MS
 }

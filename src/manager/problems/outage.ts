@@ -1,5 +1,6 @@
 // Judges a service by the symptom: clients reach none of its replicas. The cause plays no part here.
 
+import { graceMs } from '../tasks/stop-time.ts'
 import { isEndedByNode, wasDown } from '../../api/convergence/failure-series.ts'
 import { wasNeverHealthy } from '../../api/convergence/older-texts.ts'
 import { isDone, isPeriodic } from '../../api/convergence/slot-state.ts'
@@ -71,7 +72,7 @@ function interruptionOf(view: StoreView, slot: EvaluatedSlot): Interruption | un
   const isRebooting = served && (isEndedByNode(served) || view.get('node', served.nodeId)?.awayUntil !== undefined)
   return {
     sinceMs: Math.min(parseTime(since), parseTime(served?.meta.updatedAt ?? since)),
-    stopMs: served && !hasExited(served) ? Math.max(0, stopGraceMs(served.spec) - stopGraceMs({})) : 0,
+    stopMs: served && !hasExited(served) ? Math.max(0, graceMs(served) - stopGraceMs({})) : 0,
     isPlanned:
       isRebooting ||
       served?.leaving !== undefined ||

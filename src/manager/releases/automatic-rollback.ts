@@ -30,7 +30,7 @@ export function startAutomaticRollback(
   base: Release,
   context: ReconcileContext,
 ): Decision {
-  const { stack, number, user, asker, isDetached } = failed
+  const { stack, number, user, asker, isDetached, stopGraceMs } = failed
   const named = new Set(failed.steps.flatMap((step) => (isHotfixed(view, failed, step) ? [] : step.service)))
   const services = lastingServices(view, stack)
   const points = returnPoints(view, failed, base)
@@ -57,6 +57,7 @@ export function startAutomaticRollback(
     user,
     ...(asker && { asker }),
     isDetached,
+    ...(stopGraceMs !== undefined && { stopGraceMs }),
     steps: [
       ...restoringSteps(view, stack, revisions).filter(({ service }) => isReturned(service)),
       // Without a step, the rollback would become a good release although such a service fails.

@@ -1,5 +1,6 @@
 // Reads from the services and their tasks how far each step of a release has come.
 
+import { isFailingToStart } from '../placement/failed-dependency.ts'
 import { failedDependency, type Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
@@ -100,7 +101,7 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
     const mayBeMigrating = stage.kind === 'failed' && stage.mayBeMigrating
-    const reason = failureOf(stage, failed, observation.rollsBack && !mayBeMigrating)
+    const reason = failureOf(stage, failed, observation.rollsBack && !mayBeMigrating) ?? earlyFailureOf(observation, step, stage)
     if (reason === undefined) return inState(step, 'applied')
     if (mayBeMigrating) return { ...inState(step, 'failed', reason), mayBeMigrating }
     const task =
@@ -225,6 +226,12 @@ function failsItsFirstCheck({ status }: Task): boolean {
  */
 function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId }: Service): boolean {
   return action === 'keep' || !asker || releaseId === id
+}
+
+/** The command does not wait for an optional dependency to recover. The release still goes on if it does. */
+function earlyFailureOf({ view, release }: Observation, { service }: ReleaseStep, stage: Stage): string | undefined {
+  if (stage.kind !== 'coming' || !release.optional?.includes(service) || !isFailingToStart(view, service)) return undefined
+  return `it has failed to start${stage.why && `: ${stage.why}`}`
 }
 
 function failureOf(stage: Stage, failed: ReadonlySet<string>, rollsBack: boolean): string | undefined {

@@ -20,7 +20,7 @@ export interface Draft
     Partial<
       Pick<
         ReleaseRecord,
-        'restores' | 'message' | 'asker' | 'state' | 'rollsBackOnFailure' | 'isDetached' | 'timeoutMs' | 'cleanUp'
+        'restores' | 'message' | 'asker' | 'state' | 'rollsBackOnFailure' | 'isDetached' | 'timeoutMs' | 'cleanUp' | 'stopGraceMs' | 'optional'
       >
     > {
   readonly id: string

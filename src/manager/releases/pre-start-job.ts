@@ -8,7 +8,7 @@ import { stepLogin } from '../../api/hooks/step-login.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { containerLabel } from '../../api/services/container-labels.ts'
 import type { Labels, ServiceSpec } from '../../api/spec.ts'
-import { DEPENDS_ON_LABEL, type Dependency, dependsOnText } from '../../api/stacks/depends-on.ts'
+import { type Dependency, dependencyLabels } from '../../api/stacks/depends-on.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { storedServiceSpec } from '../../api/validation/defaults.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
@@ -66,7 +66,7 @@ function jobLabels({ release, revision, step, dependencies }: StepRun): Labels {
   return {
     ...standInLabels(revision.spec),
     ...(step.isPrivileged && { [containerLabel('privileged')]: 'true' }),
-    ...(dependencies.length > 0 && { [DEPENDS_ON_LABEL]: dependsOnText(dependencies) }),
+    ...dependencyLabels(dependencies),
     [STACK_LABEL]: release.stack,
   }
 }

@@ -48,10 +48,11 @@ export function preStartOf(
   return { kind: 'next', run: { release, revision, step: next, current, dependencies } }
 }
 
-/** The services for which the step's `pre_start` job waits before it gets a node. */
+/** The required services for which the step's `pre_start` job waits before it gets a node. */
 export function awaitedByPreStart(view: StoreView, { preStartJobId = '' }: ReleaseStep): readonly string[] {
   const isPlaced = view.tasksOfService(preStartJobId).some(({ nodeId }) => nodeId !== '')
-  return isPlaced ? [] : (waitsFor(view, view.get('service', preStartJobId))?.services ?? [])
+  const wait = isPlaced ? undefined : waitsFor(view, view.get('service', preStartJobId))?.wait
+  return wait?.For === 'services' ? wait.Services.flatMap(({ Name, IsOptional }) => (IsOptional ? [] : Name)) : []
 }
 
 /** Whether the step failed because a node was lost, and that node has since reported that the `pre_start` job succeeded. */

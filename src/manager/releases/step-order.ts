@@ -1,6 +1,7 @@
 // Decides which steps of a release wait for others (depends_on). The scheduler delays only a service's first tasks, and only until a
 // dependency runs in any version. In a release, a service must also wait for the dependency's new version.
 
+import { isFailingToStart } from '../placement/failed-dependency.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -59,8 +60,17 @@ export function holdersIn(
     // period. A service with `pre_start` steps does wait here, because time in the scheduler would count against the timeout of its job.
     return step.action === 'create' && !step.runsPreStart && other.action === 'create' && isComing ? [] : [other]
   }
+  const isLost = (step: ReleaseStep): boolean => {
+    if (step.state === 'waiting') return holders(step).some(hasFailed)
+    return step.state === 'failed' || (step.state === 'applied' && isFailingToStart(view, step.service))
+  }
+  const hasFailed = (step: ReleaseStep): boolean => (step.state === 'waiting' ? isLost(step) : step.state === 'failed')
+  const isOptional = (step: ReleaseStep, other: ReleaseStep): boolean =>
+    dependenciesOf(specOf(step.service)?.Labels).some((one) => one.service === other.service && one.isOptional)
+  const awaited = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] =>
+    isOptional(step, other) ? heldBy(step, other).filter((one) => !isLost(one)) : heldBy(step, other)
   const holders = (step: ReleaseStep): readonly ReleaseStep[] => {
-    const found = known.get(step) ?? [...new Set(needs(step).flatMap((other) => heldBy(step, other)))]
+    const found = known.get(step) ?? [...new Set(needs(step).flatMap((other) => awaited(step, other)))]
     known.set(step, found)
     return found
   }

@@ -27,6 +27,7 @@ import {
   requireSameMode,
   updatedService,
   type Writer,
+  withStopGrace,
 } from '../specs/service-changes.ts'
 import { requireWayBack } from '../specs/way-back.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
@@ -71,7 +72,7 @@ export function stepWrite(
     acceptedSpec(view, next.spec, step.service, current)
     requireSameMode(current, next.spec)
     transaction = replacementOf(seen, current, {
-      ...keepingWayBack(view, current, next, context.nowMs),
+      ...keepingWayBack(view, current, withStopGrace(view, current, next, release.stopGraceMs), context.nowMs),
       releaseId: release.id,
       ...(current.scaled && { scaled: undefined }),
     })

@@ -89,6 +89,10 @@ export class Scheduler implements Controller {
       // share those volumes, so a waiting task may fit although no task has ended.
       if (old?.kind === 'service' && hasZeroReplicas(old.spec) && view.tasksOfService(old.id).some(isStoppingWriter))
         yield* emptied(this.#needRoom)
+    } else if (event.objectKind === 'release') {
+      // The step of an optional dependency may have failed.
+      if (next?.kind === 'release' && this.#dependent.size > 0)
+        for (const { service, state } of next.steps) if (state !== 'done') yield* this.#awaited.of(service)
     } else if (event.objectKind === 'task') {
       if (next?.kind === 'task' && (old?.kind !== 'task' || hasOtherState(old, next))) {
         if (this.#dependent.size > 0) yield* this.#awaited.of(next.serviceName)
@@ -190,7 +194,8 @@ export class Scheduler implements Controller {
 }
 
 function hasOtherState(old: Task, next: Task): boolean {
-  return old.status.state !== next.status.state || old.desiredState !== next.desiredState
+  const [was, is] = [old.status, next.status]
+  return was.state !== is.state || old.desiredState !== next.desiredState || was.health !== is.health || was.wait?.For !== is.wait?.For
 }
 
 /**

@@ -1,5 +1,7 @@
 // Checks a service's spec and builds the transaction that stores it. Requests and releases both write services this way.
 
+import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
+import { isUnderWay } from '../tasks/update-run.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import { paddedLogin } from '../../api/images/registry-login.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
@@ -103,6 +105,22 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
   return [...checks, { kind: 'update', object, expectedVersion: current.meta.version }]
 }
 
+/**
+ * The service with the stop time that the command behind its change has given. Without one, the time of an earlier command ends, unless
+ * that command's update simply goes on, as after a scale.
+ * @throws {CodedError} FAILED_PRECONDITION below the feature level
+ */
+export function withStopGrace(view: StoreView, current: Service, next: Service, givenMs: number | undefined): Service {
+  if (givenMs !== undefined) requireStopTimes(view)
+  const goesOn = isUnderWay(current.updateStatus?.State) && specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
+  const stopGraceMs = givenMs ?? (goesOn ? current.stopGraceMs : undefined)
+  return stopGraceMs === next.stopGraceMs ? next : { ...next, stopGraceMs }
+}
+
+export function requireStopTimes(view: StoreView): void {
+  requireLevel(view.cluster(), LEVELS.stopTimes, 'a time to stop for the tasks of an update')
+}
+
 function withSingleNoted(current: Service, next: Service): Service {
   return hasBeenSingle(current) && !hasBeenSingle(next) ? { ...next, wasSingle: true } : next
 }
@@ -121,6 +139,8 @@ export interface ServiceUpdate {
   readonly registryAuth: string
   readonly registryAuthFrom: string
   readonly rollback: string
+  /** replaces the grace period of the tasks that this update replaces or removes */
+  readonly stopGraceMs?: number | undefined
 }
 
 function mountedFiles({ TaskTemplate }: ServiceSpec): unknown {

@@ -8,8 +8,13 @@ import { stopGraceMs } from './service-settings.ts'
 import { isLive, mayRun } from './slots.ts'
 
 /** How long the task may take to stop before it is killed. */
-export function stopTimeMs({ serviceLabels, spec, stopGraceMs: givenMs }: Task): number {
-  return drainTimeMs(serviceLabels) + hookTimeMs(serviceLabels, ['pre_stop']) + (givenMs ?? stopGraceMs(spec))
+export function stopTimeMs(task: Task): number {
+  return drainTimeMs(task.serviceLabels) + hookTimeMs(task.serviceLabels, ['pre_stop']) + graceMs(task)
+}
+
+/** The task's grace period, or the time that a command has given in its place. */
+export function graceMs({ spec, stopGraceMs: givenMs }: Task): number {
+  return givenMs ?? stopGraceMs(spec)
 }
 
 /** What to store with a task that is told to stop now. A second order does not give it more time. */

@@ -8,12 +8,15 @@ import { dependenciesOf } from '../../api/stacks/depends-on.ts'
 export interface Neighbour {
   readonly task: Task
   readonly progress: 'waiting' | 'started' | 'healthy'
+  /** its container has ended or is unhealthy, and not because of the node */
+  readonly hasFailed?: boolean
 }
 
 /** The name of a service for which the task must still wait. One that had to complete did so before the task first ran. */
 export function awaitedDependency(task: Task, neighbours: readonly Neighbour[]): string | undefined {
-  return dependenciesOf(task.serviceLabels).find(({ service, condition }) => {
+  return dependenciesOf(task.serviceLabels).find(({ service, condition, isOptional }) => {
     const replicas = neighbours.filter((one) => one.task.serviceName === service)
+    if (isOptional && replicas.some(({ hasFailed }) => hasFailed)) return false
     const isMet = replicas.some(({ progress }) => progress === 'healthy' || progress === condition)
     const isAwaited = condition !== 'completed' && replicas.length > 0 && !isMet
     return isAwaited && !leadsTo(service, task.serviceName, neighbours)

@@ -232,10 +232,12 @@ export class LeaderlessRestarts {
 
   #neighbours(): readonly Neighbour[] {
     return [...this.#options.entries.values()].flatMap((entry): readonly Neighbour[] => {
-      const { task, status } = entry
+      const { task, status, container } = entry
       if (!task || status.state !== 'running' || status.isStoppedByHand || desiredOf(entry) !== 'running') return []
-      if (!containerRuns(entry)) return [{ task, progress: this.#isToResume(entry) ? 'waiting' : 'started' }]
-      return [{ task, progress: status.restartPhase ? 'started' : 'healthy' }]
+      if (!containerRuns(entry))
+        return [this.#isToResume(entry) ? { task, progress: 'waiting' } : { task, progress: 'started', hasFailed: true }]
+      const hasFailed = typeof container === 'object' && container.health === 'unhealthy'
+      return [{ task, progress: status.restartPhase ? 'started' : 'healthy', hasFailed }]
     })
   }
 

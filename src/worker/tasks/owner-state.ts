@@ -27,14 +27,15 @@ export function ownerState(joiner: Task, owner: Owner | undefined): OwnerState {
   if (container === 'absent' || container.state === 'exited') return 'ended'
   if (container.state === 'created') return isTerminal(status.state) ? 'ended' : 'not-ready'
   if (isStopping) return 'stopping'
-  return awaitsHealth(joiner) && !['none', 'healthy'].includes(container.health) ? 'not-ready' : 'ready'
+  return awaitsHealth(joiner, container) ? 'not-ready' : 'ready'
 }
 
 /**
  * Unlike other dependencies, that on the owner's health holds for every task: each new task of a VPN client must have set up its tunnel
  * before a joiner sends anything.
  */
-function awaitsHealth({ serviceLabels }: Task): boolean {
+function awaitsHealth({ serviceLabels }: Task, { health }: ObservedContainer): boolean {
+  if (health === 'none' || health === 'healthy') return false
   const owner = networkOwnerName(serviceLabels)
-  return dependenciesOf(serviceLabels).some(({ service, condition }) => service === owner && condition === 'healthy')
+  return dependenciesOf(serviceLabels).some(({ service, condition, isOptional }) => service === owner && condition === 'healthy' && !(isOptional && health === 'unhealthy'))
 }

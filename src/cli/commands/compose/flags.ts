@@ -53,7 +53,9 @@ export interface ComposeCommand extends Command {
  */
 export function composeCommand({ instead = {}, hasDryRun, ...command }: ComposeCommand): Command {
   const refused = Object.entries(instead).map(([name, advice]) => ({ flag: accepted(name)[0]!, advice }))
-  const inherited = composeFlags.map(({ short: _, ...flag }) => ({ ...flag, isHidden: true }) as const)
+  const inherited = composeFlags
+    .filter(({ name }) => !command.flags.some((own) => own.name === name))
+    .map(({ short: _, ...flag }) => ({ ...flag, isHidden: true }) as const)
   return {
     ...command,
     flags: [...command.flags, ...refused.map(({ flag }) => flag), ...inherited],

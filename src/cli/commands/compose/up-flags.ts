@@ -4,6 +4,7 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { withFlags } from './flags.ts'
+import { stopSeconds } from './stop-seconds.ts'
 
 const RESOLVING: Readonly<Record<string, string | undefined>> = { always: 'always', never: 'never' }
 
@@ -16,6 +17,9 @@ export function upFlags(flags: Flags): Flags {
     'resolve-image': RESOLVING[pull],
     'with-registry-auth': true,
     detach: false,
+    // With --wait, Compose fails for every service that does not run.
+    'spare-optional': !flags.on('wait'),
+    'stop-seconds': stopSeconds(flags)?.toString(),
     timeout: `${flags.int('wait-timeout') ?? 0}s`,
     quiet: flags.text('progress') === 'quiet' || flags.on('quiet'),
   })

@@ -1,6 +1,9 @@
 // Waits until all services of a deployment have converged and their tasks have stayed up for the monitor period
 // (--update-monitor). The display has one line for each service, and the final error names the services that failed.
 
+import { hasFailedToStart } from '../../../api/convergence/failed-start.ts'
+import { slotTask } from '../../../api/convergence/slot-task.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { updateWait } from '../../../api/convergence/older-texts.ts'
 import {
   failedDependency,
@@ -31,6 +34,8 @@ export interface WaitOptions {
   readonly quiet: boolean
   /** The time limit of the wait. With 0 there is no limit, but the wait still fails if the services make no progress. */
   readonly timeoutMs: number
+  /** the names of optional dependencies, whose failure is only a warning */
+  readonly optional?: readonly string[] | undefined
   /** replaces `readStack` */
   readonly read?: typeof readStack
 }
@@ -45,7 +50,7 @@ export async function waitForServices(
   context: Context,
   stack: string,
   deployed: readonly Deployed[],
-  { quiet, timeoutMs, read = readStack }: WaitOptions,
+  { quiet, timeoutMs, optional = [], read = readStack }: WaitOptions,
   report = new FailureReport(context),
 ): Promise<void> {
   const display = quiet ? undefined : new ProgressDisplay(context.stdout)
@@ -66,6 +71,8 @@ export async function waitForServices(
       const isAwaited = new Map(waits.map(({ name, isOpen }) => [name, isOpen]))
       for (const wait of waits.filter(({ isOpen }) => isOpen)) {
         wait.read(services.get(wait.id), { tasks: tasks.get(wait.id) ?? [], nodes, isAwaited, wallMs }, reader.nowMs())
+        if (wait.isOpen && optional.includes(wait.name) && hasFailedToStart((tasks.get(wait.id) ?? []).map(slotTask)))
+          wait.giveUp(`it has failed to start (${wait.line})`)
         display?.update(
           { id: wait.name, action: wait.line },
           wait.stage.kind === 'failed' ? 'failed' : wait.isOpen && notice.explains(wait.name) ? wait.count : undefined,
@@ -86,7 +93,8 @@ export async function waitForServices(
   if (hasEnded) display?.footer([])
   else display?.keepFooter()
   if (!hasEnded) return display?.message(backgroundText(stack))
-  if (unconverged().length === 0) return
+  if (unconverged().every(({ name, isOpen }) => !isOpen && optional.includes(name)))
+    return warnOfOptional(context, unconverged().map(failureOf))
   const open = waits.filter(({ isOpen }) => isOpen)
   const said = waits
     .filter(({ stage }) => stage.kind === 'failed')
@@ -95,6 +103,10 @@ export async function waitForServices(
   const failed = unconverged().map(failureOf)
   if (open.length === 0) throw await report.error(said, failed)
   throw await report.error([...said, ...lateLines(timeoutMs, open)], failed, [timeoutText(timeoutMs)])
+}
+
+export function warnOfOptional({ stderr }: Context, failed: readonly FailedService[]): void {
+  for (const { name, reason } of failed) stderr.write(`Warning: optional dependency ${name}: ${printable(reason)}\n`)
 }
 
 export function timeoutText(timeoutMs: number): string {

@@ -30,6 +30,7 @@ import {
   type ServiceUpdate,
   updatedService,
   type Writer,
+  withStopGrace,
 } from '../../specs/service-changes.ts'
 import { requireWayBack } from '../../specs/way-back.ts'
 import { find } from '../../store/lookup.ts'
@@ -125,7 +126,8 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       checkExternalRollback(view, next.spec, current)
     }
     checkExternalPod(view, next.spec, current.spec)
-    const transaction = replacementOf(view, current, withScaleNoted(current, withoutStop(next, writer.wallMs)))
+    const timed = withStopGrace(view, current, withoutStop(next, writer.wallMs), request.stopGraceMs)
+    const transaction = replacementOf(view, current, withScaleNoted(current, timed))
     id = current.id
     warnings = [
       ...specWarnings(view, next.spec, current.spec),

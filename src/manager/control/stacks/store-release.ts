@@ -1,5 +1,7 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
+import { graceMsOf } from '../../../api/projects/stop-timeout.ts'
+import { requireStopTimes } from '../../specs/service-changes.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { userName } from '../../../api/cluster/audit.ts'
 import { hasFeature, LEVELS, requireLevel } from '../../../api/feature-levels.ts'
@@ -61,6 +63,8 @@ export async function deployRelease(
   requireLevel(view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
   const repeated = view.get('release', context.objectId)
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
+  const stopGraceMs = graceMsOf(request.StopSeconds?.toString() ?? '')
+  if (stopGraceMs !== undefined) requireStopTimes(view)
   const asker = { caller, rights }
   const specs = checkDeployment(view, asker, stack, request)
   checkRouteContents({ before: view, after: wholeView(view) }, stack, specs, request)
@@ -89,7 +93,9 @@ export async function deployRelease(
     // A service from a backup takes no name from one that exists.
     const unchanged = request.Restore ? lastingServices(now, stack).keys() : []
     const containerNames = restoredNames(deployedNames(before, naming), before, unchanged)
-    const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp), containerNames }
+    const optional = [...stepped].filter((name) => request.Optional?.includes(name))
+    const ofCompose = { ...(stopGraceMs !== undefined && { stopGraceMs }), ...(optional.length > 0 && { optional }) }
+    const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp), containerNames, ...ofCompose }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
   if (stored.outcome === 'unchanged') await renameContainers(context, stack, naming)

@@ -17,6 +17,7 @@ export function stopAloneAfterMs({ spec }: Task, { isFenced, copies, waitMs }: C
 
 /** How long after the loss of its node the task is certain to have ended; 0 if it is not fenced. */
 export function fencedWithinMs(task: Task): number {
-  const { stopAloneAfterMs: aloneMs, spec } = task
-  return aloneMs === undefined ? 0 : (aloneMs + stopGraceMs(spec)) * DRIFT + TIMES.killMs
+  const { stopAloneAfterMs: aloneMs, spec, stopGraceMs: givenMs = 0 } = task
+  // The node may or may not have heard of a time that a command has given.
+  return aloneMs === undefined ? 0 : (aloneMs + Math.max(givenMs, stopGraceMs(spec))) * DRIFT + TIMES.killMs
 }

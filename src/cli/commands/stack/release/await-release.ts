@@ -16,7 +16,7 @@ import { blockLines } from '../../failure/failure-block.ts'
 import { type FailedService, FailureReport, isOnTerminal } from '../../failure/failure-report.ts'
 import { withKillNotice } from '../../kill-notice.ts'
 import { plannedFilters, stackServices } from '../stack-objects.ts'
-import { backgroundText, lateLines, timeoutText, waitForServices } from '../wait.ts'
+import { backgroundText, lateLines, timeoutText, waitForServices, warnOfOptional } from '../wait.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
 import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
@@ -29,7 +29,7 @@ export interface Awaiting extends ReleaseFlags {
 /**
  * Waits for the release in the leader's answer, and prints the result.
  * @param asked returns true for the services that the command is about
- * @returns false if the user has pressed Ctrl-C on a terminal
+ * @returns false if the user has pressed Ctrl-C on a terminal, or only optional dependencies have failed
  * @throws {CliError} unless the release is live or, with `detach`, in progress
  */
 export async function awaitRelease(
@@ -56,6 +56,10 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
     context.stdout.write(`${titleOf(release)} is live\n`)
     return true
   }
+  if (lacksOnlyOptional(release, options)) {
+    warnOfOptional(context, failureOf(watched, 0).services)
+    return false
+  }
   if (release.State === 'running' && detach) {
     const waiting = release.Steps.filter(({ State }) => State === 'waiting')
     const lines = waiting.map(({ Service, Reason = '' }) => `${Service}: ${printable(Reason)}\n`)
@@ -69,6 +73,12 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
   }
   const explain = isOnTerminal(context) ? closingBlock : pipedLines
   throw new CliError(await explain(context, failureOf(watched, options.timeoutMs), options))
+}
+
+function lacksOnlyOptional({ State, Steps, TakenBackBy }: ReleaseJson, { optional = [] }: Awaiting): boolean {
+  const undone = Steps.filter((step) => step.State !== 'done')
+  const isOptional = undone.every((step) => step.State === 'failed' && optional.includes(step.Service))
+  return State === 'failed' && TakenBackBy === undefined && undone.length > 0 && isOptional
 }
 
 async function closingBlock(context: Context, failure: ReleaseFailure, options: Awaiting): Promise<string> {

@@ -1,6 +1,8 @@
 // Deploys a plan as a release. The leader creates the networks, secrets and configs that are sent with the release, and removes unused ones
 // when the release is live. In an older cluster, swarmctl creates and removes these objects itself.
 
+import { LEVELS } from '../../../../api/feature-levels.ts'
+import { sendableStopSeconds, stoppedByPlan } from '../stop-time.ts'
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
@@ -49,12 +51,13 @@ export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
 export async function releasesFor(
   context: Context,
   { desired: { services }, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
-  { message, rollsBackOnFailure }: { readonly message: string; readonly rollsBackOnFailure: boolean },
+  { message, rollsBackOnFailure, stopSeconds }: Pick<ReleaseChoice, 'message' | 'rollsBackOnFailure' | 'stopSeconds'>,
 ): Promise<StackReleases | undefined> {
   // Only a cluster of feature level 12 sends `Surplus`. An older one would mount the packs as they are.
   if (!plan.Surplus && services.some(hasProjectFiles))
     throw new CliError('mounted files of a project need a newer swarmd: upgrade every manager. Nothing was changed.')
   const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
+  const seconds = await sendableStopSeconds(await context.client(), stopSeconds, stoppedByPlan(plan))
   const isSwarmd = plan.StoreVersion !== undefined
   const areKept = isSwarmd && (await releases.areKept())
   const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
@@ -66,6 +69,7 @@ export async function releasesFor(
   const needs = [
     ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),
     ...(message !== '' && services.length > 0 ? ['--message'] : []),
+    ...(seconds !== undefined && stoppedByPlan(plan).length > 0 ? ['--timeout'] : []),
     ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
     // An older swarmd ignores `KeepScale` in its plan, and would reset the number of replicas.
     ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),
@@ -213,7 +217,7 @@ class Deployment {
   /** @param created the plan's new objects; without ids if the leader creates them */
   async #request(created: readonly Removal[]): Promise<SentRequest> {
     const { context, watch, desired, choice } = this.#parts
-    const { Surplus, Actions } = this.#plan
+    const { Surplus, Actions, FeatureLevel = 0 } = this.#plan
     const services = await plannedServices(context, desired, this.#plan, created, choice.sendAuth)
     const planned = new Set(Actions.filter(({ Action }) => Action === 'remove').map(({ ID }) => ID))
     return {
@@ -226,6 +230,8 @@ class Deployment {
       Prune: desired.prune,
       ...(desired.startsEnded && { StartEnded: true }),
       ...(Surplus && { CleanUp: Surplus.filter((id) => !choice.isPlanFixed || planned.has(id)) }),
+      ...(choice.stopSeconds !== undefined && FeatureLevel >= LEVELS.stopTimes && { StopSeconds: choice.stopSeconds }),
+      ...(choice.optional?.length && !choice.rollsBackOnFailure && { Optional: choice.optional }),
       Message: choice.message,
       RollbackOnFailure: choice.rollsBackOnFailure,
       Detach: choice.detach,

@@ -30,6 +30,8 @@ export const timeoutFlag: Flag = {
 export interface ReleaseFlags extends WaitOptions {
   readonly detach: boolean
   readonly message: string
+  /** replaces the grace period of the tasks that the release stops; only `swarmctl compose` has it */
+  readonly stopSeconds?: number | undefined
 }
 
 /** @throws {CliError} */
@@ -43,5 +45,7 @@ export function releaseFlags(flags: Flags): ReleaseFlags {
     quiet: flags.on('quiet'),
     timeoutMs: (flags.duration('timeout') ?? 0) / 1e6,
     message,
+    optional: flags.list('optional-services'),
+    stopSeconds: flags.int('stop-seconds'),
   }
 }

@@ -77,6 +77,8 @@ export const deployDecoder: Decoder<DeployRequest> = object<DeployRequest>({
   CleanUp: cleanUp,
   Restore: flag,
   StartEnded: flag,
+  Optional: texts,
+  StopSeconds: pointer(taskCount, 0),
 })
 
 export const rollbackDecoder: Decoder<RollbackRequest> = object<RollbackRequest>({

@@ -1,5 +1,6 @@
 // The routes below /services and /tasks.
 
+import { graceMsOf } from '../../../../api/projects/stop-timeout.ts'
 import { keptDigestWarning, withDeployedDigest } from '../../../../api/images/deployed-digest.ts'
 import type { Service } from '../../../../api/objects.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
@@ -130,6 +131,7 @@ export function serviceRoutes(server: Server): readonly Route[] {
         registryAuth: registryAuth(call),
         registryAuthFrom: parameter(call, 'registryAuthFrom'),
         rollback: parameter(call, 'rollback'),
+        stopGraceMs: graceMsOf(parameter(call, 't')),
       }).catch((error: unknown) => explainNetwork(server, call, error))
       const isForced = (spec.TaskTemplate?.ForceUpdate ?? 0) > (before?.TaskTemplate?.ForceUpdate ?? 0)
       const nodes = isForced && call.rights.role === 'admin' ? readyNodes(state.view) : []

@@ -1,7 +1,6 @@
 // The requests of `compose stop`, `kill` and `start`.
 
-import { MAX_STOP_SECONDS } from '../../../../api/projects/stop-timeout.ts'
-import { invalidArgument } from '../../../../api/validation/refusal.ts'
+import { graceMsOf } from '../../../../api/projects/stop-timeout.ts'
 import { startService, stopService } from '../../../../manager/control/services/stop-service.ts'
 import { parameter, sendEmpty } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
@@ -29,10 +28,4 @@ export function stopRoutes(server: ServerContext): readonly Route[] {
       },
     ),
   ]
-}
-
-function graceMsOf(seconds: string): number | undefined {
-  if (seconds === '') return undefined
-  if (/^\d+$/.test(seconds) && Number(seconds) <= MAX_STOP_SECONDS) return Number(seconds) * 1000
-  throw invalidArgument(`the timeout must be a number of seconds from 0 to ${MAX_STOP_SECONDS}`)
 }

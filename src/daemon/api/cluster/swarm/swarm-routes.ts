@@ -40,6 +40,12 @@ export function swarmRoutes(server: Server): readonly Route[] {
     managerRoute('GET', '/swarm', { action: 'administer', object: 'cluster', recorded: true }, async (call, state) =>
       sendJsonText(call, 200, encodeSwarm(requireCluster(state.view))),
     ),
+    managerRoute(
+      'GET',
+      '/swarmd/feature-level',
+      { action: 'read', object: 'cluster', purpose: "Returns the cluster's feature level.", answer: 'FeatureLevelJson' },
+      async (call, { view }) => sendJson(call, 200, { Level: requireCluster(view).featureLevel }),
+    ),
     nodeRoute('POST', '/swarm/init', { action: 'administer', object: 'machine' }, (call) => init(server, call)),
     nodeRoute('POST', '/swarm/join', { action: 'administer', object: 'machine' }, (call) => join(server, call)),
     leaderRoute('POST', '/swarm/update', { action: 'administer', object: 'cluster' }, async (call, state) => {
