@@ -41,6 +41,8 @@ const OF_SERVICES: Cases = {
   'no further task stops while a new one is down': { name: 'late crash', failureAction: 'rollback' },
   'nor with start-first': { name: 'late crash', order: 'start-first' },
   'a stopped service stays stopped, and a kill cuts its grace period short': { name: 'stop and start' },
+  'a restart gives the old tasks its own time to stop, once': { name: 'restart with a time to stop', replicas: 2 },
+  'a failed optional dependency holds no task back': { name: 'optional dependency' },
   'a mistyped tag stops no task': { name: 'missing image', replicas: 1 },
   'a paused update keeps the old version through a crash, a reboot and a drain': { name: 'paused update' },
   'no update rolls back to a secret that is gone': { name: 'removed secret', failureAction: 'rollback', replicas: 6 },

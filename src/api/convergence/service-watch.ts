@@ -427,7 +427,9 @@ export class ServiceWatch {
 
 /** Why a service will not start: it waits for one of the `failed` services. undefined if it does not. */
 export function failedDependency(stage: Stage, failed: ReadonlySet<string>): string | undefined {
-  const other = servicesOf(stage.kind === 'coming' ? stage.wait : undefined).find(({ Name }) => failed.has(Name))
+  const other = servicesOf(stage.kind === 'coming' ? stage.wait : undefined).find(
+    ({ Name, IsOptional }) => !IsOptional && failed.has(Name),
+  )
   return other && `${awaitedText([other])}, which failed`
 }
 
@@ -479,8 +481,8 @@ function hasDoneItsWork(task: TaskJson, { service, outdated }: Reading): boolean
   return !outdated.some((other) => isInSlot(other) && newestFirst(other, task) < 0)
 }
 
-function graceMs({ Spec }: ServiceJson): number {
-  return (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_NS) / 1e6
+function graceMs({ Spec, StopGraceMs = 0 }: ServiceJson): number {
+  return Math.max(StopGraceMs, (Spec.TaskTemplate?.ContainerSpec?.StopGracePeriod ?? DEFAULT_GRACE_NS) / 1e6)
 }
 
 /** How long the service's own delays and timeouts can legitimately keep all its tasks unchanged. */

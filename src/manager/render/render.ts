@@ -111,6 +111,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),
     ...(stored.stopped && { StoppedAt: stored.stopped.since }),
+    ...(stored.stopGraceMs !== undefined && { StopGraceMs: stored.stopGraceMs }),
     ...(External && { External }),
     ...(stored.problem && {
       Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since },

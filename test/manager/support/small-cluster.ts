@@ -27,6 +27,7 @@ import { SmallLeader } from './small-leader.ts'
  * (completes), `broken` (fails before RUNNING), `missing` (rejected), `missing:locked` (the registry refuses the login), `stop=3000` (ms to
  * stop), `oom=500` (as `crash`, for memory), `sick=900` (its check fails, and it is stopped after this time),
  * `early=9000` (its node's check passes at once, and the engine's this much later), `interval=9000` (of the image's check).
+ * With `ill=900`, it is unhealthy after this time and stays `starting`, as in a project's first start.
  * With `deaf=3000`, it is killed after a grace period of that length. Where the API checks the name, `-` stands for `=`.
  */
 function behaviourOf(image: string): Readonly<Record<string, number>> {
@@ -308,6 +309,7 @@ export class SmallCluster extends SmallLeader {
       ...(step.name === 'pass' && { isUnconfirmed: true, checkWaitMs: behaviourOf(imageOf(task)).early ?? 0 }),
       ...(cause && { cause }),
       ...(killedAfterMs && { killedAfterMs }),
+      ...(step.health && { health: step.health }),
       ...((state === 'running' || (state === 'starting' && lacksPublicPort(task))) && portsOf(task)),
       state,
       error,
@@ -359,6 +361,7 @@ interface Step {
   readonly error?: string
   readonly cause?: TaskCause
   readonly killedAfterMs?: number
+  readonly health?: 'unhealthy'
 }
 
 const REJECTION: Step = { name: 'reject', afterMs: 50, state: 'rejected', error: 'bind source path does not exist' }
@@ -372,6 +375,8 @@ function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>, sickC
   }
   const error = 'task: non-zero exit (1)'
   const image = imageOf(task)
+  if (does.ill && task.status.state === 'starting')
+    return task.status.health ? undefined : { name: 'ill', afterMs: does.ill, state: 'starting', health: 'unhealthy' }
   if (does.sick && task.status.state === 'starting') {
     return task.status.cause
       ? { name: 'unhealthy', afterMs: does.sick, state: 'failed', error: 'dockerexec: unhealthy container' }

@@ -42,11 +42,16 @@ function holds(store: Store, { service: name, condition }: Dependency): boolean 
   return service !== undefined && completions(tasks) >= (service.spec.Mode?.Replicated?.Replicas ?? 1)
 }
 
+function hasFailed(store: Store, name: string): boolean {
+  const tasks = store.tasksOfService(store.byName('service', name)?.id ?? '')
+  return tasks.some(({ status: { state } }) => state === 'failed' || state === 'rejected')
+}
+
 /** Whether the service's tasks may wait in the current state. */
 export function mayWait(store: Store, service: Service): boolean {
   if (store.tasksOfService(service.id).some(hasStarted)) return false
   return dependenciesOf(service.spec.Labels).some(
-    (one) => !holds(store, one) || lacksNodes(store, one) || isWokenFirst(store, service, one),
+    (one) => !(one.isOptional && hasFailed(store, one.service)) && (!holds(store, one) || lacksNodes(store, one) || isWokenFirst(store, service, one)),
   )
 }
 
@@ -66,6 +71,8 @@ function lacksNodes(store: Store, { service: name, condition }: Dependency): boo
 export class DependencyWatch {
   /** `name:condition` pairs that were true once; names are never reused */
   readonly #held = new Set<string>()
+  /** the names of the services that have had a failed task */
+  readonly #failed = new Set<string>()
   readonly #started = new Set<string>()
   /** all dependencies that each service has had, because an assignment may be open while they change */
   readonly #wanted = new Map<string, Map<string, readonly Dependency[]>>()
@@ -100,6 +107,7 @@ export class DependencyWatch {
   }
 
   #hold(name: string, store: Store): void {
+    if (hasFailed(store, name)) this.#failed.add(name)
     for (const condition of CONDITIONS) {
       const key = `${name}:${condition}`
       if (!this.#held.has(key) && holds(store, { service: name, condition })) this.#held.add(key)
@@ -137,7 +145,8 @@ export class DependencyWatch {
     for (const { service } of versions.flat()) this.#hold(service, store)
     const missing = (wanted: readonly Dependency[]) =>
       wanted.filter(
-        ({ service, condition }) =>
+        ({ service, condition, isOptional }) =>
+          !(isOptional && this.#failed.has(service)) &&
           !this.#held.has(`${service}:${condition}`) && !this.#leadsTo(service, task.serviceName),
       )
     if (versions.some((wanted) => missing(wanted).length === 0)) return

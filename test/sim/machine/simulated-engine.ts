@@ -380,7 +380,7 @@ export class SimulatedEngine {
   }
 
   /** Resolves when the container has ended. */
-  async stop(containerId: string): Promise<ObservedContainer | undefined> {
+  async stop(containerId: string, givenMs?: number): Promise<ObservedContainer | undefined> {
     const container = this.#containers.get(containerId)
     if (!container) return undefined
     if (container.view.state === 'running') {
@@ -389,10 +389,11 @@ export class SimulatedEngine {
       this.onStopSignal(container.view.taskId)
       this.onProgram(container.task, { kind: 'signal' })
       const { afterMs, code } = container.behaviour.stop ?? { afterMs: 0, code: 0 }
-      if (afterMs <= container.graceMs) this.#later(container, afterMs, () => this.#end(container, code))
+      const graceMs = givenMs ?? container.graceMs
+      if (afterMs <= graceMs) this.#later(container, afterMs, () => this.#end(container, code))
       else
-        this.#later(container, container.graceMs, () => {
-          this.outlastedGraceMs.set(container.task.id, container.graceMs)
+        this.#later(container, graceMs, () => {
+          this.outlastedGraceMs.set(container.task.id, graceMs)
           this.#end(container, 137)
         })
       await new Promise<void>((resolve) => container.whenEnded.push(resolve))

@@ -177,7 +177,7 @@ export class SimulatedExecutor implements Executor {
     this.#engine.hooksOf(taskId)?.removeStep()
   }
 
-  async stop(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer | undefined> {
+  async stop(container: ObservedContainer, signal: AbortSignal, graceMs?: number): Promise<ObservedContainer | undefined> {
     await this.#engine.thawed()
     if (signal.aborted) throw stepAborted()
     this.#check()
@@ -185,7 +185,7 @@ export class SimulatedExecutor implements Executor {
       signal.addEventListener('abort', () => reject(stepAborted()), { once: true })
     })
     this.#stopped.add(container.containerId)
-    const stopped = await Promise.race([this.#engine.stop(container.containerId), left])
+    const stopped = await Promise.race([this.#engine.stop(container.containerId, graceMs), left])
     this.#check()
     return stopped
   }

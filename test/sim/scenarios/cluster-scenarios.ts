@@ -1,6 +1,7 @@
 // Scenarios: one command at a time on a service that has settled, and time for all its consequences. Random users are too hasty for that.
 // A scenario only sets the stage; the watches of the client check it, as they check everything else.
 
+import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { ClusterProfile } from '../cluster/cluster-profile.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
@@ -28,6 +29,7 @@ const WITHOUT_RELEASES = {
   ...LISTENING_SCENARIOS,
   ...SERVER_SCENARIOS,
   ...HOSTNAME_SCENARIOS,
+  ...COMPOSE_SCENARIOS,
 }
 const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS }

@@ -1,5 +1,6 @@
 // `swarmctl compose build`.
 
+import { isQuiet } from './global-flags.ts'
 import type { Context } from '../../command.ts'
 import { loadCompose } from '../../compose/load.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -32,7 +33,7 @@ export async function build(context: Context, flags: Flags, names: readonly stri
   for (const key of keys) recipeOf(stack, model, key)
   const client = await context.client()
   const store = new PulledImages(context, (await requireManager(client)).Swarm?.Cluster?.ID ?? '', stack)
-  const site = await openBuildSite(context, client, stack, flags.on('quiet') || flags.text('progress') === 'quiet')
+  const site = await openBuildSite(context, client, stack, isQuiet(flags))
   for (const key of keys) await buildService(site, model, key)
   const current = await stackServices(client, stack)
   const built = [...loaded.services.keys()]

@@ -1,5 +1,6 @@
 // The flags of `swarmctl compose`, which are Docker Compose's.
 
+import { outputFlags, withGlobalFlags } from './global-flags.ts'
 import type { Command } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flag, Flags, intType, listType, switchType, textType } from '../../line/flags.ts'
@@ -37,7 +38,7 @@ export const composeFlags: readonly Flag[] = [
   { name: 'profile', type: listType, help: 'Enable the services of this profile ("*" for all)' },
   { name: 'project-directory', type: textType, help: 'Folder of the project (default: that of the first file)' },
   switchFlag('dry-run', 'Show what "up" would do, and change nothing'),
-  ...accepted('all-resources', 'ansi=', 'compatibility', 'parallel=', 'progress='),
+  ...outputFlags,
 ]
 
 export interface ComposeCommand extends Command {
@@ -63,7 +64,7 @@ export function composeCommand({ instead = {}, hasDryRun, ...command }: ComposeC
       const found = refused.find(({ flag }) => flags.changed(flag.name) && flags.text(flag.name) !== 'false')
       if (found) throw new CliError(`--${found.flag.name} does not work on a cluster: ${found.advice}`)
       if (flags.on('dry-run') && !hasDryRun) throw new CliError('--dry-run works only with up: leave it out')
-      await command.run(context, flags, operands)
+      await command.run(withGlobalFlags(context, flags, command.name), flags, operands)
     },
   }
 }

@@ -1,5 +1,8 @@
 // `swarmctl compose pull`.
 
+import { quote } from '../../../lib/go-text/fmt.ts'
+import { withDefaultTag } from '../../docker/reference.ts'
+import { isQuiet } from './global-flags.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -20,6 +23,9 @@ import { withDependencies } from '../up/selection.ts'
 
 /** Finds the registry's digests for the next `up`. Each node downloads its images then, before it stops a task. */
 export async function pull(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
+  const policy = flags.text('policy')
+  if (!['', 'always', 'missing'].includes(policy))
+    throw new CliError(`invalid --policy option ${quote(policy)}: use missing or always`)
   const project = await findProject(context, flags, names)
   const { name: stack } = project
   const { model } = loadCompose(project.files, project.settings)
@@ -37,9 +43,9 @@ export async function pull(context: Context, flags: Flags, names: readonly strin
     const { image, build, pull_policy } = model.services.get(key)!
     const name = scopedName(stack, validKey(stack, key))
     const deployed = current.find(({ Spec }) => Spec.Name === name)?.Spec
-    const isThere = flags.text('policy') === 'missing' && deployed?.Labels?.[STACK_IMAGE_LABEL] === image
-    if (!image || isThere || ['never', 'build'].includes(pull_policy ?? '') || (build && flags.on('ignore-buildable')))
-      continue
+    if (!image || (build && flags.on('ignore-buildable'))) continue
+    const isDeployed = deployed?.Labels?.[STACK_IMAGE_LABEL] === image
+    if (policy === '' ? isKeptByFile(pull_policy, image, isDeployed) : policy === 'missing' && isDeployed) continue
     const options = { query: true, registryAuth: await registryAuth(context, image) }
     const { spec, warning } = await resolveImage(context, client, withImage({}, image), options)
     if (warning !== undefined) {
@@ -53,9 +59,15 @@ export async function pull(context: Context, flags: Flags, names: readonly strin
       string,
     ]
     pulled[name] = { image: found, before }
-    if (!flags.on('quiet'))
+    if (!isQuiet(flags))
       context.stderr.write(`${key}: ${found === before ? 'is up to date' : `the next up runs ${found}`}\n`)
   }
   store.write(pulled)
   if (failures.length > 0) throw new CliError(failures.join('\n'))
+}
+
+/** As in Compose, `pull_policy: missing` still pulls the tag `latest`. */
+function isKeptByFile(policy: string | undefined, image: string, isDeployed: boolean): boolean {
+  if (policy === 'never' || policy === 'build') return true
+  return (policy === 'missing' || policy === 'if_not_present') && isDeployed && !withDefaultTag(image).endsWith(':latest')
 }

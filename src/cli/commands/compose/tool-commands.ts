@@ -4,11 +4,19 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { VERSION } from '../../../lib/version.ts'
 import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { environmentType, type Flags, intType, listType, quietFlag, textType } from '../../line/flags.ts'
+import { environmentType, type Flag, type Flags, intType, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { accepted, composeCommand, SERVICES, switchFlag } from './flags.ts'
 
 const WITH_COMPOSE = 'use `docker compose build` for that'
+
+/** A switch after these commands. The global flag of that name arrives here too, with its number. Neither changes the result. */
+const parallelSwitch: Flag = {
+  name: 'parallel',
+  type: { ...switchType, accept: (text, environment) => (/^-?\d+$/.test(text) ? text : switchType.accept(text, environment)) },
+  help: '',
+  isHidden: true,
+}
 
 export const toolCommands: readonly Command[] = [
   composeCommand({
@@ -24,6 +32,7 @@ export const toolCommands: readonly Command[] = [
       { name: 'ssh', type: listType, help: 'Give the build an SSH agent or key ("default" or ID=PATH)' },
       switchFlag('with-dependencies', 'Also build the services that these depend on'),
       ...accepted('compress', 'force-rm', 'no-rm', 'memory=/m'),
+      parallelSwitch,
     ],
     instead: {
       'builder=': 'set the variable BUILDX_BUILDER, also for the next up',
@@ -58,6 +67,8 @@ export const toolCommands: readonly Command[] = [
       switchFlag('include-deps', 'Also ask for the images of dependencies'),
       { name: 'policy', type: textType, help: 'With "missing", leave out images that are deployed' },
       quietFlag('Print nothing but errors'),
+      ...accepted('no-parallel'),
+      parallelSwitch,
     ],
     run: async (...given) => (await import('./pull.ts')).pull(...given),
   }),

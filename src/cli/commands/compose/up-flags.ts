@@ -1,5 +1,6 @@
 // Translates the flags of `swarmctl compose` into those of `swarmctl up`.
 
+import { isQuiet } from './global-flags.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -21,6 +22,6 @@ export function upFlags(flags: Flags): Flags {
     'spare-optional': !flags.on('wait'),
     'stop-seconds': stopSeconds(flags)?.toString(),
     timeout: `${flags.int('wait-timeout') ?? 0}s`,
-    quiet: flags.text('progress') === 'quiet' || flags.on('quiet'),
+    quiet: isQuiet(flags),
   })
 }

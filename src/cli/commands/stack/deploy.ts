@@ -34,6 +34,7 @@ import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { leftVolumeTexts } from './left-volumes.ts'
 import { makePlan } from './make-plan.ts'
 import { networkAdvice } from './network-advice.ts'
+import { withKnownDependencies } from './optional-dependencies.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
@@ -179,7 +180,8 @@ export async function prepareStack(
   const asked = complete(desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale }))
   for (const text of skippedJobWarnings(model, source.isProject ? [] : only)) context.stderr.write(`${text}\n`)
   const info = source.info ?? (await requireManager(client))
-  const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
+  const known = await withKnownDependencies(client, asked.services, onWarning)
+  const { services, warning } = withoutHostAccess(known, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {
     refuseLostAccess(asked.services, await stackServices(client, stack))
     onWarning(warning)

@@ -36,6 +36,7 @@ import { neighbourWarnings } from './lost-neighbours.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
+import { withOptionalServices } from './optional-services.ts'
 import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { withReadableRouteFiles } from './route-files.ts'
@@ -157,7 +158,7 @@ export async function planProject(
   const isWhole = selected.length === model.services.size
   const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
   const flags = deployFlags(
-    given,
+    withOptionalServices(given, stack, model, selectedKeys(stack, model, { ...choice, extent: 'both' })),
     selected.some((key) => model.services.get(key)?.build),
   )
   const prepared = await prepareStack(context, client, flags, {
