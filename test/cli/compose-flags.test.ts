@@ -8,7 +8,13 @@ const FILE = 'services: {web: {image: web, pull_policy: never}}'
 
 t.test('--parallel is a switch after build and pull, and takes a number before the command', async (t) => {
   const { run } = await project(t, { 'compose.yaml': FILE })
-  const lines = ['build --parallel', 'pull --parallel', 'pull --no-parallel', '--parallel 2 build', '--parallel -1 pull']
+  const lines = [
+    'build --parallel',
+    'pull --parallel',
+    'pull --no-parallel',
+    '--parallel 2 build',
+    '--parallel -1 pull',
+  ]
   for (const line of lines) t.match(await run('compose', ...line.split(' ')), { exitCode: 0 }, line)
   for (const command of ['build', 'pull'])
     t.match(await run('compose', command, '--parallel', 'other'), { exitCode: 1, stderr: 'no such service: other' })

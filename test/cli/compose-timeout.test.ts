@@ -15,25 +15,28 @@ function stops({ events }: SmallCluster): readonly (number | 'own')[] {
   })
 }
 
-t.test('the tasks that a command replaces or scales down get its time, and those of the next command do not', async (t) => {
-  const { up, compose, cluster } = await virtualProject(t)
-  await up(db('scale: 2'))
-  const spec = () => cluster.store.byName('service', 'shop_db')!.spec
-  const container = spec().TaskTemplate?.ContainerSpec
-  const commands = [
-    [() => compose('restart', '-t', '120'), [120_000, 120_000]],
-    [() => compose('restart'), ['own', 'own']],
-    [() => up(db('scale: 2'), '--force-recreate', '-t', '1'), [1_000, 1_000]],
-    [() => up(db('scale: 2, user: a'), '-t', '0'), [0, 0]],
-    [() => up(db('scale: 1, user: a'), '-t', '90'), [90_000]],
-    [() => up(db('scale: 1')), ['own']],
-  ] as const
-  for (const [command, times] of commands) {
-    t.match(await command(), { exitCode: 0 })
-    t.strictSame(stops(cluster), times)
-  }
-  t.strictSame(spec().TaskTemplate?.ContainerSpec, container)
-})
+t.test(
+  'the tasks that a command replaces or scales down get its time, and those of the next command do not',
+  async (t) => {
+    const { up, compose, cluster } = await virtualProject(t)
+    await up(db('scale: 2'))
+    const spec = () => cluster.store.byName('service', 'shop_db')!.spec
+    const container = spec().TaskTemplate?.ContainerSpec
+    const commands = [
+      [() => compose('restart', '-t', '120'), [120_000, 120_000]],
+      [() => compose('restart'), ['own', 'own']],
+      [() => up(db('scale: 2'), '--force-recreate', '-t', '1'), [1_000, 1_000]],
+      [() => up(db('scale: 2, user: a'), '-t', '0'), [0, 0]],
+      [() => up(db('scale: 1, user: a'), '-t', '90'), [90_000]],
+      [() => up(db('scale: 1')), ['own']],
+    ] as const
+    for (const [command, times] of commands) {
+      t.match(await command(), { exitCode: 0 })
+      t.strictSame(stops(cluster), times)
+    }
+    t.strictSame(spec().TaskTemplate?.ContainerSpec, container)
+  },
+)
 
 t.test('a task that outlasts the command has its own grace period again', async (t) => {
   const { up, cluster } = await virtualProject(t)
@@ -70,6 +73,18 @@ t.test('a database that stops for a changed step gets the time', async (t) => {
   stops(cluster)
   t.match(await up(services('exit-600'), '-t', '120'), { exitCode: 0 })
   t.strictSame(stops(cluster), [120_000])
+})
+
+t.test('a task in the network of a replaced one has the time before its worker stops it', async (t) => {
+  const { up, compose, cluster } = await virtualProject(t)
+  await up({ vpn: 'image: ok', db: 'image: ok, network_mode: "service:vpn"' })
+  cluster.events.length = 0
+  t.match(await compose('restart', '-t', '120', 'vpn'), { exitCode: 0 })
+  const timed = cluster.events.flatMap(({ new: task }) => (task?.kind === 'task' && task.stopGraceMs ? task : []))
+  t.match(
+    timed.find(({ serviceName }) => serviceName === 'shop_db'),
+    { stopGraceMs: 120_000, desiredState: 'running' },
+  )
 })
 
 t.test('an older cluster refuses a time that it cannot give, and only that', async (t) => {

@@ -24,7 +24,10 @@ for (const [what, condition, search] of FAILURES)
     const { up, running } = await virtualProject(t)
     t.match(await up({ search, web: web(condition) }), { exitCode: 0, stderr: WARNING })
     t.equal(running('web').length, 1)
-    t.match(await up({ search: `${search}, user: a`, web: web(condition, 'user: a') }), { exitCode: 0, stderr: WARNING })
+    t.match(await up({ search: `${search}, user: a`, web: web(condition, 'user: a') }), {
+      exitCode: 0,
+      stderr: WARNING,
+    })
     t.match(running('web'), [{ spec: { ContainerSpec: { User: 'a' } } }])
   })
 
@@ -36,7 +39,11 @@ t.test('a slow optional dependency is awaited, also in an update', async (t) => 
     t.notMatch(stderr, WARNING)
     const started = cluster.events
       .splice(0)
-      .flatMap(({ new: task }) => (task?.kind === 'task' && task.status.state === 'running' && task.desiredState === 'running' ? task.serviceName : []))
+      .flatMap(({ new: task }) =>
+        task?.kind === 'task' && task.status.state === 'running' && task.desiredState === 'running'
+          ? task.serviceName
+          : [],
+      )
     t.strictSame([...new Set(started)], ['shop_search', 'shop_web'])
   }
 })

@@ -9,7 +9,8 @@ import { hasExited, isWanted, oldestFirst, type SlotTask, serves } from './slot-
  */
 export function hasFailedToStart(tasks: readonly SlotTask[]): boolean {
   const open = tasks.filter((task) => isWanted(task) && !hasExited(task))
-  if (open.length > 0) return open.some((task) => !serves(task) && (task.failures || task.status.health === 'unhealthy'))
+  if (open.length > 0)
+    return open.some((task) => !serves(task) && (task.failures || task.status.health === 'unhealthy'))
   const state = tasks.toSorted(oldestFirst).at(-1)?.status.state
   return state === 'failed' || state === 'rejected'
 }

@@ -23,7 +23,10 @@ export interface SlotTask
   > {
   readonly placement?: { readonly at: string }
   readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>
-  readonly status: Pick<TaskStatus, 'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced' | 'health'>
+  readonly status: Pick<
+    TaskStatus,
+    'state' | 'message' | 'error' | 'cause' | 'wait' | 'isNotReady' | 'isMisplaced' | 'health'
+  >
 }
 
 export function slotTask(task: TaskJson): SlotTask {

@@ -24,7 +24,13 @@ import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from 
 import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
 import { stacksProblem } from '../rbac/user-json.ts'
-import { DEPENDS_ON_LABEL, MAX_DEPENDENCIES, OPTIONAL_DEPENDENCIES_LABEL, parseDependencies, parseOptionalNames } from '../stacks/depends-on.ts'
+import {
+  DEPENDS_ON_LABEL,
+  MAX_DEPENDENCIES,
+  OPTIONAL_DEPENDENCIES_LABEL,
+  parseDependencies,
+  parseOptionalNames,
+} from '../stacks/depends-on.ts'
 import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../stacks/former-hostnames.ts'
 import { flag, formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'

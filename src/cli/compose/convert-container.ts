@@ -37,11 +37,13 @@ export function extraLabels(
     if (problem) throw new ComposeError(service.keyAt.get(key) ?? service.at, `${key}: ${problem}`)
     labels[label] = value
   }
-  const dependencies = needed.map(([name, { condition, required }]): Dependency => ({
-    service: scopedName(stack, name),
-    condition: CONDITIONS[condition],
-    ...(!required && { isOptional: true }),
-  }))
+  const dependencies = needed.map(
+    ([name, { condition, required }]): Dependency => ({
+      service: scopedName(stack, name),
+      condition: CONDITIONS[condition],
+      ...(!required && { isOptional: true }),
+    }),
+  )
   return { ...labels, ...dependencyLabels(dependencies) }
 }
 

@@ -2,7 +2,7 @@
 // and each task that the change stops gets it. A task that stops for another reason, such as a drain, keeps its own grace period.
 
 import type { Service, Task } from '../../api/objects.ts'
-import type { StoreView } from '../store/types.ts'
+import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import type { ServerGap } from '../tasks/server-gap.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { isPaused, isUnderWay } from '../tasks/update-run.ts'
@@ -23,6 +23,22 @@ export function givenGraceField(
   if (!isLive(task) || !mayRun(task) || pass.service.stopped) return {}
   const stopGraceMs = ofStep(view, pass.serverGap.stepFor(task)) ?? ofChange(pass, task, desiredState)
   return stopGraceMs === undefined ? {} : { stopGraceMs }
+}
+
+/**
+ * A worker stops the tasks in an owner's network namespace before that owner, without waiting for an order. So they get its time together
+ * with it. A time of 0 is left out: it would kill a task that is still wanted, and the worker does not wait for joiners then.
+ */
+export function joinersWithGrace(
+  view: StoreView,
+  owner: Task,
+  { stopGraceMs }: Pick<Task, 'stopGraceMs'>,
+): readonly Change[] {
+  if (!stopGraceMs) return []
+  return view
+    .tasksOfNode(owner.nodeId)
+    .filter((task) => task.joinedTaskId === owner.id && isLive(task) && mayRun(task))
+    .map((task) => updateTo({ ...task, stopGraceMs }))
 }
 
 /** Whether the service has a given time, but no task that has yet to get it or to use it up. */

@@ -1,7 +1,6 @@
 // The orchestrator: creates, replaces and stops tasks until they match the service's spec. This covers replicas, restarts, updates, jobs
 // and the removal of services. The controller's keys are service ids.
 
-import { isGraceSpent } from './given-grace.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { Allocator } from '../allocator/allocator.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
@@ -14,6 +13,7 @@ import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service
 import { stopAtField } from '../tasks/stop-time.ts'
 import { concernedServices } from './concerned-services.ts'
 import { grantEarlyTraffic } from './early-traffic.ts'
+import { isGraceSpent } from './given-grace.ts'
 import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileOneOff } from './one-off.ts'
@@ -108,8 +108,7 @@ export class ServiceController implements Controller {
     grantEarlyTraffic(plan, tasks)
     for (const task of tasks) noteTask(plan, task)
     noteProvenVersion(plan, tasks)
-    if (plan.isEmpty && isGraceSpent(view, plan))
-      plan.updateService({ stopGraceMs: undefined })
+    if (plan.isEmpty && isGraceSpent(view, plan)) plan.updateService({ stopGraceMs: undefined })
     return plan.decision()
   }
 

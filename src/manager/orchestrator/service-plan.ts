@@ -35,8 +35,8 @@ import { isDown, isLive, isOlder, isOnTrial, isRunning, keepsUnknownTasks, mayRu
 import { stopAtField } from '../tasks/stop-time.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
-import { givenGraceField } from './given-grace.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
+import { givenGraceField, joinersWithGrace } from './given-grace.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
 import { MoveReasons, movingVolume, partnersOf } from './reasons.ts'
@@ -414,8 +414,14 @@ export class ServicePlan {
     if (hasClients(task)) this.#isIrreversible = true
     const unknown = desiredState === 'shutdown' && this.#mayReturn(task) && { unknownSince: formatTime(this.nowMs) }
     const grace = givenGraceField(this.#view, this, task, desiredState)
-    const update = this.update(task, { ...grace, ...change, ...(unknown || stopAtField(task, this.nowMs)), desiredState })
-    if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0) return [update]
+    const update = this.update(task, {
+      ...grace,
+      ...change,
+      ...(unknown || stopAtField(task, this.nowMs)),
+      desiredState,
+    })
+    if (desiredState === 'remove' || compareTaskStates(task.status.state, 'assigned') >= 0)
+      return [update, ...joinersWithGrace(this.#view, task, grace)]
     const status = statusAfter(task, { state: 'shutdown', message: 'shutdown' }, this.nowMs)
     return [update, { kind: 'task-status', taskId: task.id, status }]
   }

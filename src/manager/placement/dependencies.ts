@@ -3,7 +3,6 @@
 // started. After a stop, it waits again for those that start with it. Services that depend on each other in a circle do not wait, because none of them would ever start. In a pod,
 // every task of a joiner waits for a task of the owner.
 
-import { isGivenUp } from './failed-dependency.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { type AwaitedService, awaitedText, type TaskWait } from '../../api/observe/task-wait.ts'
 import { externalHost } from '../../api/services/external-host.ts'
@@ -17,6 +16,7 @@ import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
 import { tasksSinceStop, withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
+import { isGivenUp } from './failed-dependency.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */

@@ -22,7 +22,9 @@ export function isGivenUp(view: StoreView, dependant: Service, { service: name, 
   if (!service || service.stopped || service.hold || hasZeroReplicas(service.spec)) return true
   if (step?.state === 'failed' && service.releaseId === release?.id) return true
   const tasks = currentAttempts(view, service)
-  const hasNoNode = tasks.some((task) => isLive(task) && task.status.state === 'pending' && task.status.wait?.For === 'node')
+  const hasNoNode = tasks.some(
+    (task) => isLive(task) && task.status.state === 'pending' && task.status.wait?.For === 'node',
+  )
   return hasNoNode || hasFailedToStart(tasks) || (condition !== 'completed' && tasks.some(hasExited))
 }
 

@@ -1,6 +1,5 @@
 // Judges a service by the symptom: clients reach none of its replicas. The cause plays no part here.
 
-import { graceMs } from '../tasks/stop-time.ts'
 import { isEndedByNode, wasDown } from '../../api/convergence/failure-series.ts'
 import { wasNeverHealthy } from '../../api/convergence/older-texts.ts'
 import { isDone, isPeriodic } from '../../api/convergence/slot-state.ts'
@@ -15,6 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { hasEnded, isDown } from '../tasks/slots.ts'
+import { graceMs } from '../tasks/stop-time.ts'
 import type { ReplicaCount } from './replica-count.ts'
 import type { EvaluatedSlot } from './slot-conditions.ts'
 

@@ -1,12 +1,12 @@
 // Reads from the services and their tasks how far each step of a release has come.
 
-import { isFailingToStart } from '../placement/failed-dependency.ts'
 import { failedDependency, type Stage } from '../../api/convergence/service-watch.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { changeSince, differenceOf } from '../../api/revisions/difference.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { isFailingToStart } from '../placement/failed-dependency.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitedStep, isAwayForStep } from '../tasks/server-gap.ts'
 import { hasEnded, isRunning, newest } from '../tasks/slots.ts'
@@ -101,7 +101,8 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
     const mayBeMigrating = stage.kind === 'failed' && stage.mayBeMigrating
-    const reason = failureOf(stage, failed, observation.rollsBack && !mayBeMigrating) ?? earlyFailureOf(observation, step, stage)
+    const reason =
+      failureOf(stage, failed, observation.rollsBack && !mayBeMigrating) ?? earlyFailureOf(observation, step, stage)
     if (reason === undefined) return inState(step, 'applied')
     if (mayBeMigrating) return { ...inState(step, 'failed', reason), mayBeMigrating }
     const task =
@@ -230,7 +231,8 @@ function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId 
 
 /** The command does not wait for an optional dependency to recover. The release still goes on if it does. */
 function earlyFailureOf({ view, release }: Observation, { service }: ReleaseStep, stage: Stage): string | undefined {
-  if (stage.kind !== 'coming' || !release.optional?.includes(service) || !isFailingToStart(view, service)) return undefined
+  if (stage.kind !== 'coming' || !release.optional?.includes(service) || !isFailingToStart(view, service))
+    return undefined
   return `it has failed to start${stage.why && `: ${stage.why}`}`
 }
 

@@ -20,7 +20,16 @@ export interface Draft
     Partial<
       Pick<
         ReleaseRecord,
-        'restores' | 'message' | 'asker' | 'state' | 'rollsBackOnFailure' | 'isDetached' | 'timeoutMs' | 'cleanUp' | 'stopGraceMs' | 'optional'
+        | 'restores'
+        | 'message'
+        | 'asker'
+        | 'state'
+        | 'rollsBackOnFailure'
+        | 'isDetached'
+        | 'timeoutMs'
+        | 'cleanUp'
+        | 'stopGraceMs'
+        | 'optional'
       >
     > {
   readonly id: string

@@ -1,13 +1,13 @@
 // Decides which steps of a release wait for others (depends_on). The scheduler delays only a service's first tasks, and only until a
 // dependency runs in any version. In a release, a service must also wait for the dependency's new version.
 
-import { isFailingToStart } from '../placement/failed-dependency.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { dependenciesOf } from '../../api/stacks/depends-on.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
 import { neededNames, wantsNoTask } from '../placement/dependencies.ts'
+import { isFailingToStart } from '../placement/failed-dependency.ts'
 import type { StoreView } from '../store/types.ts'
 import { isAwayForStep } from '../tasks/server-gap.ts'
 import type { HandOver } from './hand-over.ts'

@@ -195,7 +195,12 @@ export class Scheduler implements Controller {
 
 function hasOtherState(old: Task, next: Task): boolean {
   const [was, is] = [old.status, next.status]
-  return was.state !== is.state || old.desiredState !== next.desiredState || was.health !== is.health || was.wait?.For !== is.wait?.For
+  return (
+    was.state !== is.state ||
+    old.desiredState !== next.desiredState ||
+    was.health !== is.health ||
+    was.wait?.For !== is.wait?.For
+  )
 }
 
 /**

@@ -1,7 +1,6 @@
 // Checks a service's spec and builds the transaction that stores it. Requests and releases both write services this way.
 
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
-import { isUnderWay } from '../tasks/update-run.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import { paddedLogin } from '../../api/images/registry-login.ts'
 import { hasJobMode } from '../../api/object-facts.ts'
@@ -24,6 +23,7 @@ import type { StoreView, Transaction } from '../store/types.ts'
 import { hasBeenSingle } from '../tasks/empty-replicas.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
+import { isUnderWay } from '../tasks/update-run.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
 import { checkExternal } from './external-checks.ts'
@@ -112,7 +112,8 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
  */
 export function withStopGrace(view: StoreView, current: Service, next: Service, givenMs: number | undefined): Service {
   if (givenMs !== undefined) requireStopTimes(view)
-  const goesOn = isUnderWay(current.updateStatus?.State) && specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
+  const goesOn =
+    isUnderWay(current.updateStatus?.State) && specsEqual(current.spec.TaskTemplate, next.spec.TaskTemplate)
   const stopGraceMs = givenMs ?? (goesOn ? current.stopGraceMs : undefined)
   return stopGraceMs === next.stopGraceMs ? next : { ...next, stopGraceMs }
 }

@@ -235,7 +235,9 @@ export class LeaderlessRestarts {
       const { task, status, container } = entry
       if (!task || status.state !== 'running' || status.isStoppedByHand || desiredOf(entry) !== 'running') return []
       if (!containerRuns(entry))
-        return [this.#isToResume(entry) ? { task, progress: 'waiting' } : { task, progress: 'started', hasFailed: true }]
+        return [
+          this.#isToResume(entry) ? { task, progress: 'waiting' } : { task, progress: 'started', hasFailed: true },
+        ]
       const hasFailed = typeof container === 'object' && container.health === 'unhealthy'
       return [{ task, progress: status.restartPhase ? 'started' : 'healthy', hasFailed }]
     })

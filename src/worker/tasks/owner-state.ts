@@ -37,5 +37,8 @@ export function ownerState(joiner: Task, owner: Owner | undefined): OwnerState {
 function awaitsHealth({ serviceLabels }: Task, { health }: ObservedContainer): boolean {
   if (health === 'none' || health === 'healthy') return false
   const owner = networkOwnerName(serviceLabels)
-  return dependenciesOf(serviceLabels).some(({ service, condition, isOptional }) => service === owner && condition === 'healthy' && !(isOptional && health === 'unhealthy'))
+  return dependenciesOf(serviceLabels).some(
+    ({ service, condition, isOptional }) =>
+      service === owner && condition === 'healthy' && !(isOptional && health === 'unhealthy'),
+  )
 }

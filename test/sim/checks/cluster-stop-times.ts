@@ -9,7 +9,7 @@ import { ClusterViolation } from '../world/cluster-violation.ts'
 export function checkStopTime({ old, new: next }: StoreEvent, view: StoreView): void {
   if (old?.kind !== 'task' || next?.kind !== 'task' || !isLive(old) || isLive(next) || next.unknownSince) return
   const service = view.get('service', next.serviceId)
-  if (!service || service.stopped || !serves(old) || old.leaving) return
+  if (!service || service.stopped || !serves(old) || old.leaving || old.joinedTaskId) return
   const { stopGraceMs, spec, updateStatus } = service
   const isReplaced =
     updateStatus?.State === 'updating' && old.spec.ContainerSpec?.Image !== spec.TaskTemplate?.ContainerSpec?.Image

@@ -11,6 +11,7 @@ import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
 import { isBypassed, isBypassedAsMissing } from '../../../src/manager/tasks/missing-node.ts'
 import { checkHostname } from '../checks/cluster-hostnames.ts'
+import { checkStopTime } from '../checks/cluster-stop-times.ts'
 import { checkStopped } from '../checks/cluster-stops.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { checkSlot, DependencyWatch } from './cluster-dependencies.ts'
@@ -110,6 +111,7 @@ export class ClusterCheckers {
   #newest(event: StoreEvent, store: Store): void {
     const { old, new: next } = event
     checkStopped(event, store)
+    checkStopTime(event, store)
     this.#dependencies.observe(event, store)
     this.#pausedUpdates.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)

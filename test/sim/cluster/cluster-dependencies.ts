@@ -51,7 +51,9 @@ function hasFailed(store: Store, name: string): boolean {
 export function mayWait(store: Store, service: Service): boolean {
   if (store.tasksOfService(service.id).some(hasStarted)) return false
   return dependenciesOf(service.spec.Labels).some(
-    (one) => !(one.isOptional && hasFailed(store, one.service)) && (!holds(store, one) || lacksNodes(store, one) || isWokenFirst(store, service, one)),
+    (one) =>
+      !(one.isOptional && hasFailed(store, one.service)) &&
+      (!holds(store, one) || lacksNodes(store, one) || isWokenFirst(store, service, one)),
   )
 }
 
@@ -147,7 +149,8 @@ export class DependencyWatch {
       wanted.filter(
         ({ service, condition, isOptional }) =>
           !(isOptional && this.#failed.has(service)) &&
-          !this.#held.has(`${service}:${condition}`) && !this.#leadsTo(service, task.serviceName),
+          !this.#held.has(`${service}:${condition}`) &&
+          !this.#leadsTo(service, task.serviceName),
       )
     if (versions.some((wanted) => missing(wanted).length === 0)) return
     const text = missing(versions.at(-1)!).map(({ service, condition }) => `${service}:${condition}`)

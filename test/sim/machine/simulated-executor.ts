@@ -177,7 +177,11 @@ export class SimulatedExecutor implements Executor {
     this.#engine.hooksOf(taskId)?.removeStep()
   }
 
-  async stop(container: ObservedContainer, signal: AbortSignal, graceMs?: number): Promise<ObservedContainer | undefined> {
+  async stop(
+    container: ObservedContainer,
+    signal: AbortSignal,
+    graceMs?: number,
+  ): Promise<ObservedContainer | undefined> {
     await this.#engine.thawed()
     if (signal.aborted) throw stepAborted()
     this.#check()

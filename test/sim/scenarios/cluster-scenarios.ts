@@ -1,11 +1,11 @@
 // Scenarios: one command at a time on a service that has settled, and time for all its consequences. Random users are too hasty for that.
 // A scenario only sets the stage; the watches of the client check it, as they check everything else.
 
-import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { ClusterProfile } from '../cluster/cluster-profile.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
+import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
 import { HEARTBEAT_SCENARIOS } from './scenario-heartbeats.ts'
 import { HOSTNAME_SCENARIOS } from './scenario-hostnames.ts'

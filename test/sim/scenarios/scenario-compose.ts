@@ -26,7 +26,9 @@ export const COMPOSE_SCENARIOS = {
       if (wrong)
         throw new ClusterViolation('a replaced task gets the time of its command', `${wrong.id}: ${wrong.stopGraceMs}`)
     }
-    await stage.establish(stage.spec(NAME, 'stubborn', undefined, { ContainerSpec: { StopGracePeriod: 2 * SECOND_NS } }))
+    await stage.establish(
+      stage.spec(NAME, 'stubborn', undefined, { ContainerSpec: { StopGracePeriod: 2 * SECOND_NS } }),
+    )
     for (const givenMs of [20_000, undefined, 1_000]) await restart(givenMs)
   },
 
@@ -35,6 +37,8 @@ export const COMPOSE_SCENARIOS = {
     await stage.create(stage.spec('search', 'broken', 1, { ContainerSpec: { Healthcheck: { Test: ['CMD', 'true'] } } }))
     const Labels = dependencyLabels([{ service: 'search', condition: 'healthy', isOptional: true }])
     await stage.create({ ...stage.spec(NAME, 'good'), Labels })
-    await stage.expect('depends_on', 'a failed optional dependency blocks nothing', TIMEOUT_MS, () => stage.isWhole(NAME))
+    await stage.expect('depends_on', 'a failed optional dependency blocks nothing', TIMEOUT_MS, () =>
+      stage.isWhole(NAME),
+    )
   },
 }

@@ -1,6 +1,7 @@
 // The users of a simulated cluster. They choose random requests and send them to the manager that they believe to be the leader, through
 // the API's handlers.
 
+import { hasFeature } from '../../../src/api/feature-levels.ts'
 import { PUBLISH_LABEL_PREFIX, publishLabel } from '../../../src/api/networks/publish-addresses.ts'
 import { staticAddresses, staticAddressLabel } from '../../../src/api/networks/static-addresses.ts'
 import type { Network, Node, Service } from '../../../src/api/objects.ts'
@@ -340,6 +341,7 @@ export class Operator {
           registryAuth: login(next, version),
           registryAuthFrom: '',
           rollback,
+          stopGraceMs: hasFeature(context.view.cluster(), 'stopTimes') ? STOP_TIMES_MS[version % 8] : undefined,
         })
       }
     }
@@ -428,6 +430,9 @@ export class Operator {
     return items[this.#random.below(items.length)]
   }
 }
+
+/** The `-t` of an update, by the service's version. Most have none. */
+const STOP_TIMES_MS = [1_000, 12_000]
 
 function describe({ Labels, TaskTemplate, Mode, UpdateConfig }: ServiceSpec): string {
   const health = TaskTemplate?.ContainerSpec?.Healthcheck ? ' with a health check' : ''

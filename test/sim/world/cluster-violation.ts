@@ -28,6 +28,7 @@ export type ClusterProperty =
   | 'a joiner runs only in the network of its owner'
   | 'no flapping'
   | 'a stopped service stays stopped'
+  | 'a replaced task gets the time of its command'
   | 'what is completed is so'
   | 'availability during an update'
   | 'no task stops while too many are down'

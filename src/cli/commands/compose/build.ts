@@ -1,6 +1,5 @@
 // `swarmctl compose build`.
 
-import { isQuiet } from './global-flags.ts'
 import type { Context } from '../../command.ts'
 import { loadCompose } from '../../compose/load.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -14,6 +13,7 @@ import { withProjectDefaults } from '../up/project-defaults.ts'
 import { type BuildFlags, PulledImages } from '../up/pulled-images.ts'
 import { keyOf, withDependencies } from '../up/selection.ts'
 import { withValidNames } from '../up/service-names.ts'
+import { isQuiet } from './global-flags.ts'
 
 /** Builds on this machine, and changes nothing in the cluster. The next `up` repeats the build from the builder's cache, and deploys it. */
 export async function build(context: Context, flags: Flags, names: readonly string[]): Promise<void> {

@@ -1,10 +1,10 @@
 // The flags of `swarmctl compose`, which are Docker Compose's.
 
-import { outputFlags, withGlobalFlags } from './global-flags.ts'
 import type { Command } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flag, Flags, intType, listType, switchType, textType } from '../../line/flags.ts'
 import { projectFlags } from '../up/project-flags.ts'
+import { outputFlags, withGlobalFlags } from './global-flags.ts'
 
 export const switchFlag = (name: string, help: string, short?: string): Flag => ({
   name,

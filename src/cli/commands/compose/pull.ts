@@ -1,15 +1,14 @@
 // `swarmctl compose pull`.
 
-import { quote } from '../../../lib/go-text/fmt.ts'
-import { withDefaultTag } from '../../docker/reference.ts'
-import { isQuiet } from './global-flags.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { isExternal } from '../../compose/is-external.ts'
 import { loadCompose } from '../../compose/load.ts'
 import { scopedName } from '../../compose/names.ts'
+import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -20,6 +19,7 @@ import { stackServices } from '../stack/stack-objects.ts'
 import { findProject } from '../up/find-project.ts'
 import { PulledImages } from '../up/pulled-images.ts'
 import { withDependencies } from '../up/selection.ts'
+import { isQuiet } from './global-flags.ts'
 
 /** Finds the registry's digests for the next `up`. Each node downloads its images then, before it stops a task. */
 export async function pull(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
@@ -69,5 +69,7 @@ export async function pull(context: Context, flags: Flags, names: readonly strin
 /** As in Compose, `pull_policy: missing` still pulls the tag `latest`. */
 function isKeptByFile(policy: string | undefined, image: string, isDeployed: boolean): boolean {
   if (policy === 'never' || policy === 'build') return true
-  return (policy === 'missing' || policy === 'if_not_present') && isDeployed && !withDefaultTag(image).endsWith(':latest')
+  return (
+    (policy === 'missing' || policy === 'if_not_present') && isDeployed && !withDefaultTag(image).endsWith(':latest')
+  )
 }

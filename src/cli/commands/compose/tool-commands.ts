@@ -4,7 +4,16 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { VERSION } from '../../../lib/version.ts'
 import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { environmentType, type Flag, type Flags, intType, listType, quietFlag, switchType, textType } from '../../line/flags.ts'
+import {
+  environmentType,
+  type Flag,
+  type Flags,
+  intType,
+  listType,
+  quietFlag,
+  switchType,
+  textType,
+} from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { accepted, composeCommand, SERVICES, switchFlag } from './flags.ts'
 
@@ -13,7 +22,10 @@ const WITH_COMPOSE = 'use `docker compose build` for that'
 /** A switch after these commands. The global flag of that name arrives here too, with its number. Neither changes the result. */
 const parallelSwitch: Flag = {
   name: 'parallel',
-  type: { ...switchType, accept: (text, environment) => (/^-?\d+$/.test(text) ? text : switchType.accept(text, environment)) },
+  type: {
+    ...switchType,
+    accept: (text, environment) => (/^-?\d+$/.test(text) ? text : switchType.accept(text, environment)),
+  },
   help: '',
   isHidden: true,
 }

@@ -1,10 +1,10 @@
 // Translates the flags of `swarmctl compose` into those of `swarmctl up`.
 
-import { isQuiet } from './global-flags.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { withFlags } from './flags.ts'
+import { isQuiet } from './global-flags.ts'
 import { stopSeconds } from './stop-seconds.ts'
 
 const RESOLVING: Readonly<Record<string, string | undefined>> = { always: 'always', never: 'never' }

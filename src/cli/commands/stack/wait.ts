@@ -2,8 +2,6 @@
 // (--update-monitor). The display has one line for each service, and the final error names the services that failed.
 
 import { hasFailedToStart } from '../../../api/convergence/failed-start.ts'
-import { slotTask } from '../../../api/convergence/slot-task.ts'
-import { printable } from '../../../lib/text/escape-units.ts'
 import { updateWait } from '../../../api/convergence/older-texts.ts'
 import {
   failedDependency,
@@ -12,12 +10,14 @@ import {
   ServiceWatch,
   type Stage,
 } from '../../../api/convergence/service-watch.ts'
+import { slotTask } from '../../../api/convergence/slot-task.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { ANY_STACK } from '../../../api/stacks/stack-plan.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { formatDuration } from '../../../lib/go-text/fmt.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'

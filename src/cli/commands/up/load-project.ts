@@ -1,15 +1,15 @@
 // Loads a project into a model that the deployment of a stack takes as it is.
 
-import { withDisabledChecks } from './disabled-checks.ts'
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { withSharing } from '../../compose/sharing.ts'
+import { withDisabledChecks } from './disabled-checks.ts'
 import type { FoundProject } from './find-project.ts'
-import { propagationWarnings } from './propagation-warnings.ts'
 import { type Deployed, type MountedPath, mountedPaths } from './mounted-paths.ts'
 import { withProjectDefaults } from './project-defaults.ts'
 import { withProjectNetworks } from './project-networks.ts'
 import { withBoundFolders, withMountedPaths, withNamedVolumes, withStayingTasks } from './project-volumes.ts'
+import { propagationWarnings } from './propagation-warnings.ts'
 import { withValidNames } from './service-names.ts'
 
 export interface LoadedProject {

@@ -9,11 +9,19 @@ import { Flags } from '../../line/flags.ts'
  * Adds the names of the services that are only optional dependencies, if the command asks to spare those.
  * @param keys the command's services with their dependencies
  */
-export function withOptionalServices(flags: Flags, stack: string, { services }: ComposeModel, keys: readonly string[]): Flags {
+export function withOptionalServices(
+  flags: Flags,
+  stack: string,
+  { services }: ComposeModel,
+  keys: readonly string[],
+): Flags {
   if (!flags.on('spare-optional')) return flags
   const dependencies = keys
     .flatMap((key) => [...(services.get(key)?.depends_on ?? [])])
-    .map(([key, { required }]) => ({ service: scopedName(stack, key), ...(!required && { isOptional: true as const }) }))
+    .map(([key, { required }]) => ({
+      service: scopedName(stack, key),
+      ...(!required && { isOptional: true as const }),
+    }))
   const own = flags.names().map((name) => [name, flags.list(name)] as const)
   return new Flags(new Map([...own, ['optional-services', onlyOptional(dependencies)]]))
 }

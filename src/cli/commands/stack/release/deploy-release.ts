@@ -2,7 +2,6 @@
 // when the release is live. In an older cluster, swarmctl creates and removes these objects itself.
 
 import { LEVELS } from '../../../../api/feature-levels.ts'
-import { sendableStopSeconds, stoppedByPlan } from '../stop-time.ts'
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
@@ -20,6 +19,7 @@ import { makePlan } from '../make-plan.ts'
 import { gapLines } from '../plan-text.ts'
 import { plannedLine, plannedServices, type ServiceOptions, warnOfService } from '../planned-services.ts'
 import type { Removal } from '../stack-objects.ts'
+import { sendableStopSeconds, stoppedByPlan } from '../stop-time.ts'
 import { awaitRelease } from './await-release.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import { ReleaseWatch } from './release-watch.ts'

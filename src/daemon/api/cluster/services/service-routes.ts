@@ -1,8 +1,8 @@
 // The routes below /services and /tasks.
 
-import { graceMsOf } from '../../../../api/projects/stop-timeout.ts'
 import { keptDigestWarning, withDeployedDigest } from '../../../../api/images/deployed-digest.ts'
 import type { Service } from '../../../../api/objects.ts'
+import { graceMsOf } from '../../../../api/projects/stop-timeout.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
 import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'

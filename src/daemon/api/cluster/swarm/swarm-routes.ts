@@ -43,7 +43,12 @@ export function swarmRoutes(server: Server): readonly Route[] {
     managerRoute(
       'GET',
       '/swarmd/feature-level',
-      { action: 'read', object: 'cluster', purpose: "Returns the cluster's feature level.", answer: 'FeatureLevelJson' },
+      {
+        action: 'read',
+        object: 'cluster',
+        purpose: "Returns the cluster's feature level.",
+        answer: 'FeatureLevelJson',
+      },
       async (call, { view }) => sendJson(call, 200, { Level: requireCluster(view).featureLevel }),
     ),
     nodeRoute('POST', '/swarm/init', { action: 'administer', object: 'machine' }, (call) => init(server, call)),
