@@ -74,6 +74,16 @@ t.test('an optional dependency without replicas, or of another profile, is not a
   }
 })
 
+t.test('start and restart only warn of a failed optional dependency', async (t) => {
+  const { up, compose, running } = await virtualProject(t)
+  await up({ search: 'image: broken', web: web('healthy') })
+  await compose('stop')
+  for (const command of ['start', 'restart']) {
+    t.match(await compose(command), { exitCode: 0, stderr: WARNING })
+    t.equal(running('web').length, 1)
+  }
+})
+
 t.test('an older cluster deploys the file, and says that it waits', async (t) => {
   const { up } = await virtualProject(t, LEVELS.stopTimes - 1)
   t.match(await up({ search: 'image: ok', web: web('healthy') }), { exitCode: 0, stderr: 'holds back shop_web' })

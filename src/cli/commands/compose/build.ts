@@ -14,6 +14,7 @@ import { type BuildFlags, PulledImages } from '../up/pulled-images.ts'
 import { keyOf, withDependencies } from '../up/selection.ts'
 import { withValidNames } from '../up/service-names.ts'
 import { isQuiet } from './global-flags.ts'
+import { flagVariables } from './run-variables.ts'
 
 /** Builds on this machine, and changes nothing in the cluster. The next `up` repeats the build from the builder's cache, and deploys it. */
 export async function build(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
@@ -26,7 +27,7 @@ export async function build(context: Context, flags: Flags, names: readonly stri
   // A service that runs the image of another one shares its build.
   const keys = chosen.filter((key, at) => chosen.findIndex((other) => buildOf(other) === buildOf(key)) === at)
   const repeated: BuildFlags = {
-    args: keyValues(flags.list('build-arg').filter((text) => text.includes('='))),
+    args: keyValues((await flagVariables(context, flags, 'build-arg')).filter((text) => text.includes('='))),
     ssh: keyValues(flags.list('ssh')),
   }
   const model = withBuildFlags(loaded, () => ({ ...repeated, noCache: flags.on('no-cache'), pull: flags.on('pull') }))
