@@ -14,6 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { hasEnded, isDown } from '../tasks/slots.ts'
+import { graceMs } from '../tasks/stop-time.ts'
 import type { ReplicaCount } from './replica-count.ts'
 import type { EvaluatedSlot } from './slot-conditions.ts'
 
@@ -71,7 +72,7 @@ function interruptionOf(view: StoreView, slot: EvaluatedSlot): Interruption | un
   const isRebooting = served && (isEndedByNode(served) || view.get('node', served.nodeId)?.awayUntil !== undefined)
   return {
     sinceMs: Math.min(parseTime(since), parseTime(served?.meta.updatedAt ?? since)),
-    stopMs: served && !hasExited(served) ? Math.max(0, stopGraceMs(served.spec) - stopGraceMs({})) : 0,
+    stopMs: served && !hasExited(served) ? Math.max(0, graceMs(served) - stopGraceMs({})) : 0,
     isPlanned:
       isRebooting ||
       served?.leaving !== undefined ||
