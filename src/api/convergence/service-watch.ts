@@ -156,7 +156,8 @@ export class ServiceWatch {
     const isRollingBack = state === 'rollback_started' || state === 'rollback_completed'
     const isNew = ({ ID }: TaskJson): boolean => !this.#before.has(ID)
     // Until the update begins, ignore the tasks of an earlier attempt with the same spec.
-    const counts = (task: TaskJson): boolean => isNew(task) || !awaitsUpdate(service) || hasDoneItsWork(task, reading)
+    const counts = (task: TaskJson): boolean =>
+      isNew(task) || !awaitsUpdate(service) || hasDoneItsWork(task, reading, this.#options.before)
     const tasks = this.#remember(reading).filter(counts)
     const troubled = lastWithError(isRollingBack ? reading.tasks.filter(isNew) : reading.tasks)
     if (troubled)
@@ -474,9 +475,13 @@ function awaitsUpdate({ Spec, PreviousSpec, UpdateStatus, JobStatus }: ServiceJs
   return !UpdateStatus?.State && !!PreviousSpec && !isDeepStrictEqual(Spec.TaskTemplate, PreviousSpec.TaskTemplate)
 }
 
-/** Whether the task has completed and is the last of its slot, so that no update will replace it. */
-function hasDoneItsWork(task: TaskJson, { service, outdated }: Reading): boolean {
-  if (task.Status.State !== 'complete' || !mayExit(service.Spec) || !outdated) return false
+/**
+ * Whether the task has completed and is the last of its slot, so that no update will replace it. A write of the same spec, as for a new
+ * login, clears the status of the last update. So a command that has changed nothing must not wait for one to begin.
+ */
+function hasDoneItsWork(task: TaskJson, { service, outdated }: Reading, before: ServiceSpec | undefined): boolean {
+  if (task.Status.State !== 'complete' || !mayExit(service.Spec)) return false
+  if (!outdated) return isDeepStrictEqual(service.Spec, before)
   const isInSlot = ({ Slot, NodeID }: TaskJson): boolean => (task.Slot ? Slot === task.Slot : NodeID === task.NodeID)
   return !outdated.some((other) => isInSlot(other) && newestFirst(other, task) < 0)
 }
