@@ -223,10 +223,20 @@ t.test('a release that changes only labels of the step, or other services, makes
   t.same(story(), ['web starts'])
 })
 
-t.test('outside a release, the step stops no server, and its node is told to keep the two apart', async (t) => {
+t.test('the server stops for each forced update of the step, and returns', async (t) => {
+  const { shop, cluster, story, server } = await deployed(t, [step(QUICK), db()])
+  for (const expected of [GAP, [...GAP, ...GAP]]) {
+    await cluster.force(shop.service('init').id)
+    cluster.elect()
+    await shop.pass(30_000)
+    t.same([story(), server().status.state], [expected, 'running'])
+  }
+})
+
+t.test('another update of the step stops no server, and its node is told to keep the two apart', async (t) => {
   const { shop, cluster, story } = await deployed(t, [step(QUICK), db()])
   const { id } = shop.service('init')
-  await cluster.force(id)
+  await cluster.setImage(id, 'ok:exit-600')
   await shop.pass(10_000)
   await cluster.scale(id, 0)
   await shop.pass(1_000)

@@ -10,7 +10,8 @@ import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { keptIterations } from '../tasks/job-runs.ts'
 import { DEFAULT_TASK_HISTORY, isJob, serviceKind } from '../tasks/service-settings.ts'
-import { hasEnded, isLive, isOlder, newest } from '../tasks/slots.ts'
+import { hasEnded, isLive, isOlder, isStarting, newest } from '../tasks/slots.ts'
+import { awaitsStart } from '../tasks/stopped-service.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { lastTaskOf } from './kept-version.ts'
 
@@ -58,7 +59,8 @@ export class TaskReaper implements Controller {
         old?.kind !== 'task'
           ? view.tasksOfSlot(next.serviceId, next.slot).length !== 1
           : (hasEnded(next) && !hasEnded(old)) || (occupiesNode(next) && !occupiesNode(old) && mayKeepRoom(next))
-      if (mayAddHistory || isReapable(next)) yield keyOf(next)
+      const hasReturned = old?.kind === 'task' && isStarting(old) && !isStarting(next) && followsStop(view, next)
+      if (mayAddHistory || hasReturned || isReapable(next)) yield keyOf(next)
     } else if (next?.kind === 'cluster' && old?.kind === 'cluster' && historyOf(next) !== historyOf(old)) {
       for (const task of view.list('task')) if (hasEnded(task)) yield keyOf(task)
     }
@@ -108,6 +110,7 @@ function excessOf(tasks: readonly Task[], service: Service | undefined, cluster:
   // During a pause, the task that the slot had last decides the version of the next one, even if failed attempts are newer.
   const needed = [
     newest(tasks),
+    markOfStop(tasks),
     ...(isPaused(service.updateStatus?.State) ? [...tasks.filter(isLive), lastTaskOf(tasks)] : []),
   ]
   const kept = keptIterations(service)
@@ -115,6 +118,17 @@ function excessOf(tasks: readonly Task[], service: Service | undefined, cluster:
     (task) => !needed.includes(task) && isHistory(task) && !isResult(task, service) && !kept.has(task.jobIteration),
   )
   return dead.toSorted((a, b) => (isOlder(a, b) ? -1 : 1)).slice(0, tasks.length - limit)
+}
+
+/** After `compose start`, the order of the services rests on the task that the stop has ended: until the next one runs, or a step has ended. */
+function markOfStop(tasks: readonly Task[]): Task | undefined {
+  const last = newest(tasks)!
+  const isReturning = isStarting(last) || (last.serverStep !== undefined && !hasEnded(last))
+  return isReturning ? newest(tasks.filter(awaitsStart)) : undefined
+}
+
+function followsStop(view: StoreView, task: Task): boolean {
+  return tasksOf(view, task).some(awaitsStart)
 }
 
 function isHistory(task: Task): boolean {

@@ -61,8 +61,8 @@ function endOfWait(task: Task, owner: Task | undefined, container: string, host:
     }
   if (task.serverStep && owner.serviceId !== task.serviceId)
     return {
-      Advice: `Only a release that changes the step stops ${owner.serviceName} for it. Deploy one, or stop the server until the step has ended.`,
-      Command: command('service', 'scale', `${owner.serviceName}=0`),
+      Advice: `A forced update of the step stops ${owner.serviceName} for it, and so does a release that changes the step.`,
+      Command: command('service', 'update', '--force', task.serviceName),
     }
   return owner.serviceId === task.serviceId
     ? {

@@ -220,6 +220,9 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
     ...(stored.failures && stored.placement ? { PlacedAt: stored.placement.at } : {}),
     ...(stored.turnAt && { TurnAt: stored.turnAt }),
     ...(stored.isRetriedElsewhere && { RetriedElsewhere: true as const }),
+    ...(stored.serverStep?.stops.length && {
+      ServerStep: { Stops: stored.serverStep.stops, ...(stored.serverStep.isCut && { IsCut: true as const }) },
+    }),
     ...(stored.origin?.kind === 'restart' && followsLostNode(stored.origin) && { AfterLostNode: true as const }),
   })
 }

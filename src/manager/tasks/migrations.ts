@@ -12,6 +12,7 @@ import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { isJob } from './service-settings.ts'
 import { hasEnded, isLive, mayRun } from './slots.ts'
+import { outlastsStop } from './stopped-service.ts'
 
 /**
  * Caches the names of the services whose completion another service waits for. The key is the list that was searched: the store's list of
@@ -66,13 +67,13 @@ export function isRunningMigration(view: StoreView, task: Task): boolean {
   if (!isLive(task) || !mayRun(task) || isHeldBack(task) || !view.get('node', task.nodeId)) return false
   if (task.standsFor) return true
   const service = view.get('service', task.serviceId)
-  if (!service || service.stopped || (service.spec.TaskTemplate?.ForceUpdate ?? 0) > (task.spec.ForceUpdate ?? 0))
-    return false
+  if (!service || (service.stopped && !outlastsStop(task, service.stopped))) return false
+  if ((service.spec.TaskTemplate?.ForceUpdate ?? 0) > (task.spec.ForceUpdate ?? 0)) return false
   return isMigration(view, service, task)
 }
 
 /**
- * A release's server step waits as `ready` for its servers to stop, and then runs. Outside a release it may wait for ever, so the next
+ * A server step waits as `ready` for its servers to stop, and then runs. One for which no server stops may wait for ever, so the next
  * release must be able to replace it.
  */
 function isHeldBack(task: Task): boolean {

@@ -24,7 +24,7 @@ const RESTARTS_IN_A_RUN = 2
 export function shouldRestart(service: Service, task: Task, slotTasks: readonly Task[]): boolean {
   const { condition, maxAttempts, windowMs } = restartSettings(task.spec)
   // Each further attempt would stop the database again.
-  if (task.serverStep?.stops.length) return false
+  if (task.serverStep?.stops.length) return awaitsStart(task) && !isJob(service.spec)
   if ((hasLostNetwork(task) || isWantedBack(service, task) || awaitsStart(task)) && !isJob(service.spec)) return true
   if (condition === 'none') return false
   const succeeded = task.status.state === 'complete'

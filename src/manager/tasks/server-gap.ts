@@ -1,4 +1,4 @@
-// Lets a database server and a release's server step (server-steps.ts) take turns. The node prepares the step, the server stops, the step
+// Lets a database server and a server step (server-steps.ts) take turns. The node prepares the step, the server stops, the step
 // runs, and the server's next task starts. Each decision follows from the stored tasks, so the server returns whatever becomes of the
 // release or the leader.
 

@@ -22,8 +22,9 @@ import type { StoreView } from '../store/types.ts'
 import { isAwaitedToComplete } from './migrations.ts'
 import { serviceRole } from './service-role.ts'
 import { isJob } from './service-settings.ts'
-import { isLive, mayRun } from './slots.ts'
+import { isLive, mayRun, newest, slotKey } from './slots.ts'
 import { isSoleServer } from './sole-server.ts'
+import { awaitsStart } from './stopped-service.ts'
 
 interface Step {
   readonly form: 'one-shot' | 'pre_start'
@@ -44,7 +45,8 @@ export function serverStepOf(view: StoreView, service: Service, task: Task): Tas
   const step: Step = { form: preStartOf ? 'pre_start' : 'one-shot', spec: owner, container }
   const servers = awaitingServers(view, step, deployed)
   if (servers.length === 0) return undefined
-  return { stops: preStartOf || isDeploying(release, service, deployed) ? namesToStop(view, step, servers) : [] }
+  const isAsked = preStartOf !== undefined || isDeploying(release, service, deployed) || isRerun(view, task)
+  return { stops: isAsked ? namesToStop(view, step, servers) : [] }
 }
 
 /**
@@ -128,6 +130,13 @@ function isDeploying(release: Release | undefined, service: Service, deployed: r
     (own?.ForceUpdate ?? 0) === (asked?.ForceUpdate ?? 0) &&
     specsEqual(own?.ContainerSpec, asked?.ContainerSpec)
   )
+}
+
+/** Whether the new task is the first of its slot since a user has forced an update, or has started a step that a stop had cut short. */
+function isRerun(view: StoreView, task: Task): boolean {
+  const isEarlier = (one: Task): boolean => slotKey(one) === slotKey(task) && one.desiredState !== 'remove'
+  const last = newest(view.tasksOfService(task.serviceId).filter(isEarlier))
+  return last !== undefined && ((task.spec.ForceUpdate ?? 0) > (last.spec.ForceUpdate ?? 0) || awaitsStart(last))
 }
 
 function firstSlot({ Name = '', Labels = {}, TaskTemplate = {} }: ServiceSpec): SlotSpec {

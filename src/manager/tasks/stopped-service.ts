@@ -1,7 +1,7 @@
 // A service that `compose stop` has stopped keeps its spec and runs no task. The last tasks of its slots carry a mark, so that each slot
 // returns as it was, whatever its restart policy says.
 
-import type { Service, Task } from '../../api/objects.ts'
+import type { Service, ServiceStop, Task } from '../../api/objects.ts'
 import { isGlobal } from './service-settings.ts'
 import { isLive, isOlder, newest, slotsOf } from './slots.ts'
 
@@ -11,6 +11,16 @@ export function withoutStop(service: Service, wallMs: number): Service {
   if (!stopped) return service
   const { schedule } = rest
   return schedule ? { ...rest, schedule: { ...schedule, settledMs: Math.max(schedule.settledMs, wallMs) } } : rest
+}
+
+/** Whether the task is a step for which a database has stopped, and was told to start. From then on, the data may be half changed. */
+export function isStepAtWork({ serverStep, desiredState }: Task): boolean {
+  return serverStep !== undefined && serverStep.stops.length > 0 && desiredState === 'running'
+}
+
+/** Such a step runs to its end although its service is stopped. Only a kill ends it. */
+export function outlastsStop(task: Task, { graceMs }: ServiceStop): boolean {
+  return graceMs !== 0 && isStepAtWork(task)
 }
 
 /** Whether the task has exited with 0 by itself. A server does so too when it gets a signal, so one that has listened does not count. */

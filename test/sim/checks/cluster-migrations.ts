@@ -1,5 +1,6 @@
 // Checks migrations by their containers, in all three forms: a `pre_start` step, a job and a one-shot service that others wait for. One
-// that has succeeded runs again only for another deployment; no two run at once; and the cluster stops none, also while faults last.
+// that has succeeded runs again only for another deployment or a forced update; no two run at once; and the cluster stops none, also while
+// faults last. `compose stop` spares a step for which a database has stopped, and `kill` spares none.
 
 import type { Task } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
@@ -50,11 +51,14 @@ export class MigrationWatch {
 
   #observe({ old, new: next }: StoreEvent, view: StoreView): void {
     if (next?.kind === 'release' && !old && next.cause === 'deploy') this.#deployments.push(next.id)
+    if (next?.kind === 'service' && next.stopped?.graceMs === 0)
+      for (const { id } of view.tasksOfService(next.id)) this.#migrations.delete(id)
     if (next?.kind !== 'task' || old || this.#removals > 0) return
     const step = view.get('service', next.serviceId)?.preStartOf
     if (!step && !next.serviceName.endsWith('_migrate')) return
     const name = step ? `pre_start of ${step.service}` : next.serviceName
-    const request = `${name} ${next.spec.ContainerSpec?.Image} for ${step?.releaseId ?? this.#deploymentOf(next)}`
+    const version = `${next.spec.ContainerSpec?.Image}, forced ${next.spec.ForceUpdate ?? 0} times,`
+    const request = `${name} ${version} for ${step?.releaseId ?? this.#deploymentOf(next)}`
     this.#migrations.set(next.id, { name, request, rewinds: this.#cluster.rewinds })
   }
 

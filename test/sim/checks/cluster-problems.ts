@@ -58,15 +58,15 @@ export class ProblemWatch {
   }
 }
 
-/** A server of which no task runs or has passed a check is a problem, or the summary names it. */
+/** A server of which no task runs or has passed a check is a problem, or the summary names it, unless a user has stopped it. */
 function checkDownServices(store: StoreView, listed: ReadonlyMap<string, string>, nowMs: number): void {
   const isExcuse = ({ status }: Task): boolean =>
     ['running', 'complete'].includes(status.state) || status.isUnconfirmed === true
   const names = store
     .list('service')
     .filter(
-      ({ id, spec, jobStatus }) =>
-        !jobStatus && spec.Mode?.Replicated?.Replicas && !store.tasksOfService(id).some(isExcuse),
+      ({ id, spec, jobStatus, stopped }) =>
+        !jobStatus && !stopped && spec.Mode?.Replicated?.Replicas && !store.tasksOfService(id).some(isExcuse),
     )
     .flatMap(({ spec: { Name = '' } }) => (listed.has(`service/${Name}`) ? [] : Name))
   if (names.length === 0) return
