@@ -36,14 +36,22 @@ export async function untilAllCompleted(
 
 /** Waits for the services whose completion `spec` depends on. @throws {CliError} if one fails */
 export async function awaitCompletions(context: Context, spec: ServiceSpec): Promise<void> {
-  for (const { service } of dependenciesOf(spec.Labels).filter(({ condition }) => condition === 'completed')) {
+  for (const { service, condition, isOptional } of dependenciesOf(spec.Labels)) {
+    if (condition !== 'completed') continue
     const found = await orUndefined((await context.client()).json<ServiceJson>('GET', `/services/${service}`))
-    if (found?.External) continue
+    const getsNoTask = !found || found.StoppedAt !== undefined || found.Spec.Mode?.Replicated?.Replicas === 0
+    if (found?.External || (isOptional && getsNoTask)) continue
     const last = await poll(context.clock, { everyMs: POLL_MS, signal: context.interrupted() }, async () => {
       const task = await newestTask(context, service)
       return task && (isTerminal(task.Status.State) || task.Failures) ? task : undefined
     })
-    if (last?.Status.State !== 'complete')
-      throw new CliError(`service ${service} has not completed successfully: see \`${PROGRAM} why ${service}\``)
+    if (last?.Status.State !== 'complete') reportIncomplete(context, service, isOptional && last !== undefined)
   }
+}
+
+/** @throws {CliError} unless the service is an optional dependency */
+export function reportIncomplete(context: Context, name: string, isOptional = false): void {
+  const reason = `has not completed successfully: see \`${PROGRAM} why ${name}\``
+  if (!isOptional) throw new CliError(`service ${name} ${reason}`)
+  context.stderr.write(`Warning: optional dependency ${name} ${reason}\n`)
 }

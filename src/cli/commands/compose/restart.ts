@@ -1,16 +1,22 @@
 // `swarmctl compose restart`.
 
+import { validKey } from '../../../api/projects/compose-key.ts'
 import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { Context } from '../../command.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { stackServices } from '../stack/stack-objects.ts'
+import { sendableStopSeconds } from '../stack/stop-time.ts'
 import { planProject } from '../up/plan-project.ts'
 import { deployProject } from '../up/up.ts'
-import { upCommandText } from '../up/up-command.ts'
+import { cutSteps, refuseHalfDoneData } from './cut-steps.ts'
 import { withFlags } from './flags.ts'
 import { inCluster } from './in-cluster.ts'
-import { replaceTasks } from './replace-tasks.ts'
-import { deployedServices, type ProjectService } from './services.ts'
+import { namesOf, replaceTasks } from './replace-tasks.ts'
+import { restartedWith } from './restarted-with.ts'
+import { deployedServices, type ProjectService, wholeModel } from './services.ts'
+import { tasksOf } from './started-reading.ts'
 import { stopSeconds } from './stop-seconds.ts'
 import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
 import { upFlags } from './up-flags.ts'
@@ -18,8 +24,16 @@ import { upFlags } from './up-flags.ts'
 /** Under Compose, a restarted container sees its edited files. So this deploys those edits, but no other change to the project. */
 export async function restart(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const seconds = stopSeconds(flags)
-  const { stack, services: found } = await deployedServices(context, flags, names)
+  const meant = await withDependents(context, flags, names)
+  const { stack, services: found, all } = await deployedServices(context, flags, meant)
   const services = inCluster(context, found)
+  const client = await context.client()
+  const earlier = await tasksOf(client, stack)
+  // A restart starts a stopped database. That is safe after a killed step only if the step runs again first.
+  const chosen = services.map(({ service }) => service)
+  const others = all.filter((service) => !chosen.includes(service))
+  refuseHalfDoneData(cutSteps(others, earlier), chosen)
+  await sendableStopSeconds(client, seconds, namesOf(services))
   const given = withFlags(upFlags(flags), { 'resolve-image': 'changed' })
   const planned = await silentPlan(context, given, services.filter(hasMounts))
   const changesOf = ({ service }: ProjectService): readonly string[] =>
@@ -36,18 +50,27 @@ export async function restart(context: Context, flags: Flags, names: readonly st
   const rest = sending ? services.filter((one) => !edited.includes(one)) : services
   if (planned ? rest.some((one) => changesOf(one).length > 0) : rest.some(hasMounts))
     context.stderr.write(
-      `The services restart with the settings and files of their last up. To send changes, run \`${upCommandText(flags, [], [])}\`\n`,
+      `The services restart with the settings and files of their last up. To send changes, run \`${PROGRAM} compose up -d\`\n`,
     )
   if (planned) await warnOfEdits(context, planned, rest)
-  await replaceTasks(context, stack, sending ? await reread(context, flags, rest) : rest, seconds)
+  const replacement = { purpose: 'restart', seconds, timeoutMs: 0, earlier } as const
+  await replaceTasks(context, stack, sending ? await reread(context, stack, rest) : rest, replacement)
+}
+
+/** Only the files tell which dependents restart too. One of an inactive profile does not. */
+async function withDependents(context: Context, flags: Flags, names: readonly string[]): Promise<readonly string[]> {
+  if (names.length === 0 || flags.on('no-deps')) return names
+  const { stack, services, project } = await deployedServices(context, flags, [])
+  const isActive = (name: string): boolean => services.some(({ key }) => key === validKey(stack, name))
+  return project ? restartedWith(wholeModel(project), names, isActive) : names
 }
 
 /** A release may have given the services new versions. */
 async function reread(
   context: Context,
-  flags: Flags,
+  stack: string,
   services: readonly ProjectService[],
 ): Promise<readonly ProjectService[]> {
-  const all = (await deployedServices(context, flags, [])).services
-  return all.filter(({ key }) => services.some((one) => one.key === key))
+  const all = await stackServices(await context.client(), stack)
+  return services.map(({ key, service }) => ({ key, service: all.find(({ ID }) => ID === service.ID) ?? service }))
 }

@@ -57,6 +57,8 @@ export interface ProjectChoice {
   readonly isOneOff?: boolean
   /** The plan only finds edits. So it asks no node, and leaves out the services that the files no longer have. */
   readonly isForEdits?: boolean
+  /** Plans as if the stack had no other services, so that none of these is in the way. Such a plan must not be deployed. */
+  readonly isAlone?: boolean
   readonly scale?: ReadonlyMap<string, number>
 }
 
@@ -191,7 +193,7 @@ export async function planProject(
       const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
       const complete = withDeployedHabits(
         stack,
-        { ...packed, startsEnded: true, isProject: true, alwaysResolved },
+        { ...packed, startsEnded: true, isProject: true, alwaysResolved, ...(choice.isAlone && { prune: true }) },
         current,
       )
       return withPulled(
