@@ -6,6 +6,7 @@ import { withCause } from '../../api/observe/task-cause.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { changeSince, differenceOf } from '../../api/revisions/difference.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
+import { isFailingToStart } from '../placement/failed-dependency.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitedStep, isAwayForStep } from '../tasks/server-gap.ts'
 import { hasEnded, isRunning, newest } from '../tasks/slots.ts'
@@ -100,7 +101,8 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
     const mayBeMigrating = stage.kind === 'failed' && stage.mayBeMigrating
-    const reason = failureOf(stage, failed, observation.rollsBack && !mayBeMigrating)
+    const reason =
+      failureOf(stage, failed, observation.rollsBack && !mayBeMigrating) ?? earlyFailureOf(observation, step, stage)
     if (reason === undefined) return inState(step, 'applied')
     if (mayBeMigrating) return { ...inState(step, 'failed', reason), mayBeMigrating }
     const task =
@@ -225,6 +227,13 @@ function failsItsFirstCheck({ status }: Task): boolean {
  */
 function isApplied({ id, asker }: Release, { action }: ReleaseStep, { releaseId }: Service): boolean {
   return action === 'keep' || !asker || releaseId === id
+}
+
+/** The command does not wait for an optional dependency to recover. The release still goes on if it does. */
+function earlyFailureOf({ view, release }: Observation, { service }: ReleaseStep, stage: Stage): string | undefined {
+  if (stage.kind !== 'coming' || !release.optional?.includes(service) || !isFailingToStart(view, service))
+    return undefined
+  return `it has failed to start${stage.why && `: ${stage.why}`}`
 }
 
 function failureOf(stage: Stage, failed: ReadonlySet<string>, rollsBack: boolean): string | undefined {

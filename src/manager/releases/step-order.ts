@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { dependenciesOf } from '../../api/stacks/depends-on.ts'
 import { strongComponents } from '../../lib/collections/strong-components.ts'
 import { neededNames, wantsNoTask } from '../placement/dependencies.ts'
+import { isFailingToStart } from '../placement/failed-dependency.ts'
 import type { StoreView } from '../store/types.ts'
 import { isAwayForStep } from '../tasks/server-gap.ts'
 import type { HandOver } from './hand-over.ts'
@@ -59,8 +60,17 @@ export function holdersIn(
     // period. A service with `pre_start` steps does wait here, because time in the scheduler would count against the timeout of its job.
     return step.action === 'create' && !step.runsPreStart && other.action === 'create' && isComing ? [] : [other]
   }
+  const isLost = (step: ReleaseStep): boolean => {
+    if (step.state === 'waiting') return holders(step).some(hasFailed)
+    return step.state === 'failed' || (step.state === 'applied' && isFailingToStart(view, step.service))
+  }
+  const hasFailed = (step: ReleaseStep): boolean => (step.state === 'waiting' ? isLost(step) : step.state === 'failed')
+  const isOptional = (step: ReleaseStep, other: ReleaseStep): boolean =>
+    dependenciesOf(specOf(step.service)?.Labels).some((one) => one.service === other.service && one.isOptional)
+  const awaited = (step: ReleaseStep, other: ReleaseStep): readonly ReleaseStep[] =>
+    isOptional(step, other) ? heldBy(step, other).filter((one) => !isLost(one)) : heldBy(step, other)
   const holders = (step: ReleaseStep): readonly ReleaseStep[] => {
-    const found = known.get(step) ?? [...new Set(needs(step).flatMap((other) => heldBy(step, other)))]
+    const found = known.get(step) ?? [...new Set(needs(step).flatMap((other) => awaited(step, other)))]
     known.set(step, found)
     return found
   }

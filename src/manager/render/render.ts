@@ -112,6 +112,7 @@ function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
     ...(stored.updateStatus === undefined ? {} : { UpdateStatus: stored.updateStatus }),
     ...updateWaitsFor(stored),
     ...(stored.stopped && { StoppedAt: stored.stopped.since }),
+    ...(stored.stopGraceMs !== undefined && { StopGraceMs: stored.stopGraceMs }),
     ...(External && { External }),
     ...(stored.problem && {
       Problem: { Code: stored.problem.code, Message: stored.problem.message, Since: stored.problem.since },
@@ -230,6 +231,9 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
     ...(stored.failures && stored.placement ? { PlacedAt: stored.placement.at } : {}),
     ...(stored.turnAt && { TurnAt: stored.turnAt }),
     ...(stored.isRetriedElsewhere && { RetriedElsewhere: true as const }),
+    ...(stored.serverStep?.stops.length && {
+      ServerStep: { Stops: stored.serverStep.stops, ...(stored.serverStep.isCut && { IsCut: true as const }) },
+    }),
     ...(stored.origin?.kind === 'restart' && followsLostNode(stored.origin) && { AfterLostNode: true as const }),
   })
 }

@@ -36,6 +36,7 @@ import { neighbourWarnings } from './lost-neighbours.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
+import { withOptionalServices } from './optional-services.ts'
 import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { withReadableRouteFiles } from './route-files.ts'
@@ -56,6 +57,8 @@ export interface ProjectChoice {
   readonly isOneOff?: boolean
   /** The plan only finds edits. So it asks no node, and leaves out the services that the files no longer have. */
   readonly isForEdits?: boolean
+  /** Plans as if the stack had no other services, so that none of these is in the way. Such a plan must not be deployed. */
+  readonly isAlone?: boolean
   readonly scale?: ReadonlyMap<string, number>
 }
 
@@ -157,7 +160,7 @@ export async function planProject(
   const isWhole = selected.length === model.services.size
   const isQuiet = !isWhole || given.on('prune') || project.isOn('COMPOSE_IGNORE_ORPHANS')
   const flags = deployFlags(
-    given,
+    withOptionalServices(given, stack, model, selectedKeys(stack, model, { ...choice, extent: 'both' })),
     selected.some((key) => model.services.get(key)?.build),
   )
   const prepared = await prepareStack(context, client, flags, {
@@ -190,7 +193,7 @@ export async function planProject(
       const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
       const complete = withDeployedHabits(
         stack,
-        { ...packed, startsEnded: true, isProject: true, alwaysResolved },
+        { ...packed, startsEnded: true, isProject: true, alwaysResolved, ...(choice.isAlone && { prune: true }) },
         current,
       )
       return withPulled(
