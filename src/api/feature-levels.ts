@@ -147,6 +147,10 @@ export const LEVELS = {
   externalServices: 17,
   /** An older leader would kill a replaced task after its grace period, whatever time the command has given. */
   stopTimes: 18,
+  /** An older leader would wait for a failed dependency with `required: false`. */
+  optionalDependencies: 18,
+  /** An older node would send the kept logs of all replicas and versions. */
+  replicaLogs: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

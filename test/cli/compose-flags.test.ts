@@ -22,7 +22,7 @@ t.test('--parallel is a switch after build and pull, and takes a number before t
 
 t.test('a flag that cannot do what it says is refused before any change', async (t) => {
   const { run, names } = await project(t, { 'compose.yaml': FILE })
-  for (const flag of ['--all-resources', '--compatibility', '--progress=json', '--ansi=red', '--parallel=many']) {
+  for (const flag of ['--all-resources', '--progress=json', '--ansi=red', '--parallel=many']) {
     const { exitCode, stderr } = await run('compose', flag, 'up', '-d')
     t.not(exitCode, 0)
     t.match(stderr, flag.split('=')[0])
@@ -30,6 +30,12 @@ t.test('a flag that cannot do what it says is refused before any change', async 
   t.strictSame(names(), [])
   t.match(await run('compose', 'pull', '--policy', 'often'), { exitCode: 1, stderr: 'use missing or always' })
   t.match(await run('compose', '--all-resources', '--compatibility', 'ps'), { exitCode: 0 })
+})
+
+t.test('--compatibility adds the names of Compose 1', async (t) => {
+  const { run, spec } = await project(t, { 'compose.yaml': 'services: {db: {image: db, deploy: {replicas: 0}}}' })
+  t.match(await run('compose', '--compatibility', 'up', '-d', '--pull', 'never'), { exitCode: 0 })
+  t.strictSame(spec('myshop_db').TaskTemplate?.Networks?.[0]?.Aliases?.toSorted(), ['db', 'myshop-db-1', 'myshop_db_1'])
 })
 
 t.test('--ansi never and --progress plain keep control characters off a terminal', async (t) => {

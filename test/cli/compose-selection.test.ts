@@ -87,6 +87,7 @@ t.test('without names, a command takes the services of its files and active prof
   const before = tasks()
   await must('restart')
   t.equal(tasks().filter((id) => !before.includes(id)).length, 2)
+  await must('restart db')
   await must('rm -f')
   t.same(left('service'), ['db', 'tests', 'tools', 'web'])
   await must('rm -f', { COMPOSE_PROFILES: 'debug' })

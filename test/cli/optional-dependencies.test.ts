@@ -85,6 +85,6 @@ t.test('start and restart only warn of a failed optional dependency', async (t) 
 })
 
 t.test('an older cluster deploys the file, and says that it waits', async (t) => {
-  const { up } = await virtualProject(t, LEVELS.stopTimes - 1)
+  const { up } = await virtualProject(t, LEVELS.optionalDependencies - 1)
   t.match(await up({ search: 'image: ok', web: web('healthy') }), { exitCode: 0, stderr: 'holds back shop_web' })
 })

@@ -225,7 +225,7 @@ export const SERVICE = {
     help: 'those services of `io.swarmctl.depends-on` that are awaited only until they fail',
     format: formatOf(`names of services, separated by commas, ${MAX_DEPENDENCIES} at most`, [], parseOptionalNames),
     role: 'deployer',
-    level: LEVELS.stopTimes,
+    level: LEVELS.optionalDependencies,
   }),
   networkOf: row({
     label: 'io.swarmctl.network-of',

@@ -223,8 +223,7 @@ function dependencies(map: MapNode | undefined): ReadonlyMap<string, DependencyM
   return new Map(
     [...map.entries].map(([name, { node, keyAt }]) => {
       const condition = (text(node, 'condition') ?? 'service_started') as DependencyModel['condition']
-      const restart = bool(node, 'restart') && ({ restart: true } as const)
-      return [name, { condition, required: bool(node, 'required') ?? true, ...restart, at: keyAt }]
+      return [name, { condition, required: bool(node, 'required') ?? true, at: keyAt }]
     }),
   )
 }

@@ -84,8 +84,6 @@ export interface DeviceRequestModel {
 export interface DependencyModel {
   readonly condition: 'service_started' | 'service_healthy' | 'service_completed_successfully'
   readonly required: boolean
-  /** `compose restart` of the dependency restarts this service too. */
-  readonly restart?: true
   readonly at: Position
 }
 

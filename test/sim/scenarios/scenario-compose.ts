@@ -33,7 +33,7 @@ export const COMPOSE_SCENARIOS = {
   },
 
   async 'optional dependency'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('stopTimes')) return
+    if (stage.hasNodeWithout('optionalDependencies')) return
     await stage.create(stage.spec('search', 'broken', 1, { ContainerSpec: { Healthcheck: { Test: ['CMD', 'true'] } } }))
     const Labels = dependencyLabels([{ service: 'search', condition: 'healthy', isOptional: true }])
     await stage.create({ ...stage.spec(NAME, 'good'), Labels })

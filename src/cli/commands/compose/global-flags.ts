@@ -10,24 +10,13 @@ export const outputFlags: readonly Flag[] = [
   { name: 'progress', type: textType, help: 'Show the progress as "auto", "tty", "plain" or "quiet"' },
   { name: 'parallel', type: intType, help: '', isHidden: true },
   { name: 'all-resources', type: switchType, help: '', isHidden: true },
-  { name: 'compatibility', type: switchType, help: '', isHidden: true },
+  { name: 'compatibility', type: switchType, help: 'Also give each service the name PROJECT_SERVICE_1' },
 ]
 
 const VALUES = { ansi: ['auto', 'always', 'never'], progress: ['auto', 'tty', 'plain', 'quiet', 'none'] }
 
-/** The switches that would change the result of some commands under Compose. */
-const REFUSED = [
-  {
-    flag: 'all-resources',
-    commands: ['config', 'down', 'run', 'up'],
-    advice: 'leave it out, because a project has only the networks and volumes that its services use',
-  },
-  {
-    flag: 'compatibility',
-    commands: ['run', 'up'],
-    advice: 'leave it out, because `deploy` applies anyway. For a name such as PROJECT_SERVICE_1, set `container_name`',
-  },
-]
+/** The commands whose result --all-resources would change under Compose. */
+const OF_ALL_RESOURCES = ['config', 'down', 'run', 'up']
 
 /** The commands that pass the terminal on to a container. */
 const ATTACHING = ['exec', 'run']
@@ -37,8 +26,10 @@ export function withGlobalFlags(context: Context, flags: Flags, command: string)
   for (const [name, values] of Object.entries(VALUES))
     if (flags.text(name) !== '' && !values.includes(flags.text(name)))
       throw new CliError(`unsupported --${name} value ${quote(flags.text(name))}: use ${values.join(', ')}`)
-  const refused = REFUSED.find(({ flag, commands }) => flags.on(flag) && commands.includes(command))
-  if (refused) throw new CliError(`--${refused.flag} does not work on a cluster: ${refused.advice}`)
+  if (flags.on('all-resources') && OF_ALL_RESOURCES.includes(command))
+    throw new CliError(
+      '--all-resources does not work on a cluster: leave it out, because a project has only the networks and volumes that its services use',
+    )
   if (flags.text('ansi') !== 'never' && flags.text('progress') !== 'plain') return context
   const stdout = ATTACHING.includes(command) ? context.stdout : asPipe(context.stdout)
   return Object.create(context, { stdout: { value: stdout }, stderr: { value: asPipe(context.stderr) } }) as Context

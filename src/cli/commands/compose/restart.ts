@@ -1,21 +1,21 @@
 // `swarmctl compose restart`.
 
-import { validKey } from '../../../api/projects/compose-key.ts'
 import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { Context } from '../../command.ts'
+import { serviceNames } from '../../compose/service-names.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { sendableStopSeconds } from '../stack/stop-time.ts'
+import { givenProject } from '../up/find-project.ts'
 import { planProject } from '../up/plan-project.ts'
 import { deployProject } from '../up/up.ts'
 import { cutSteps, refuseHalfDoneData } from './cut-steps.ts'
 import { withFlags } from './flags.ts'
 import { inCluster } from './in-cluster.ts'
 import { namesOf, replaceTasks } from './replace-tasks.ts'
-import { restartedWith } from './restarted-with.ts'
-import { deployedServices, type ProjectService, wholeModel } from './services.ts'
+import { deployedServices, type ProjectService } from './services.ts'
 import { tasksOf } from './started-reading.ts'
 import { stopSeconds } from './stop-seconds.ts'
 import { hasMounts, silentPlan, warnOfEdits } from './unsent-edits.ts'
@@ -60,9 +60,12 @@ export async function restart(context: Context, flags: Flags, names: readonly st
 /** Only the files tell which dependents restart too. One of an inactive profile does not. */
 async function withDependents(context: Context, flags: Flags, names: readonly string[]): Promise<readonly string[]> {
   if (names.length === 0 || flags.on('no-deps')) return names
-  const { stack, services, project } = await deployedServices(context, flags, [])
-  const isActive = (name: string): boolean => services.some(({ key }) => key === validKey(stack, name))
-  return project ? restartedWith(wholeModel(project), names, isActive) : names
+  const { project } = await givenProject(context, flags)
+  if (!project) return names
+  const { active, restartsWith } = serviceNames(project.files, project.settings)
+  const all = new Set(names)
+  for (const name of all) for (const other of active) if (restartsWith(other, name)) all.add(other)
+  return [...all]
 }
 
 /** A release may have given the services new versions. */

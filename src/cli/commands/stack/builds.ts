@@ -33,7 +33,8 @@ export async function buildImages(
 ): Promise<BuiltStack> {
   if (!flags.on('build')) return { services, send: async () => {} }
   const { buildStack } = await building()
-  return await buildStack(context, client, { stack, model: files, isQuiet: flags.on('quiet') }, services)
+  const isQuiet = flags.on('quiet') || flags.on('quiet-build')
+  return await buildStack(context, client, { stack, model: files, isQuiet }, services)
 }
 
 /**

@@ -7,8 +7,8 @@ import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
 import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { setRunning } from '../compose/set-running.ts'
 import { STOP_TIMEOUT_MS, tasksLeft } from '../wait-for-stop.ts'
+import { setRunning } from './set-running.ts'
 import { plannedFilters } from './stack-objects.ts'
 
 const POLL_MS = 50
@@ -30,9 +30,18 @@ export async function giveTime(
   const isUntold = ({ ServiceID, DesiredState }: TaskJson): boolean =>
     services.some(({ ID }) => ID === ServiceID) && (DesiredState === 'complete' || !isTerminal(DesiredState))
   const reader = new RetryingReader(context.clock)
-  const areTold = async (): Promise<true | undefined> =>
-    (await reader.read(() => tasksLeft(client, plannedFilters(stack), isUntold)))?.length === 0 || undefined
-  if (await poll(context.clock, { everyMs: POLL_MS, withinMs: STOP_TIMEOUT_MS }, areTold)) return
+  // A stop spares a step for which a database has stopped. So the step gets the time before its removal.
+  const stepEndMs = context.clock.nowMs() + seconds * 1000
+  let isAnnounced = false
+  const areTold = async (): Promise<true | undefined> => {
+    const untold = await reader.read(() => tasksLeft(client, plannedFilters(stack), isUntold))
+    if (!untold?.every(({ ServerStep }) => ServerStep)) return undefined
+    if (untold.length === 0 || context.interrupted().aborted || context.clock.nowMs() >= stepEndMs) return true
+    if (!isAnnounced) context.stdout.write(`Waiting up to ${seconds}s for a step that works on a database's data\n`)
+    isAnnounced = true
+    return undefined
+  }
+  if (await poll(context.clock, { everyMs: POLL_MS, withinMs: STOP_TIMEOUT_MS + seconds * 1000 }, areTold)) return
   const names = services.map(({ Spec }) => Spec.Name).join(', ')
   throw new CliError(`the managers have not stopped the tasks of ${names}, so the rest is not removed: try again`)
 }

@@ -13,9 +13,9 @@ export async function withKnownDependencies(
   onWarning: (text: string) => void,
 ): Promise<readonly WantedService[]> {
   const names = services.flatMap(({ Spec }) => (Spec.Labels?.[OPTIONAL_DEPENDENCIES_LABEL] ? (Spec.Name ?? '') : []))
-  if (names.length === 0 || (await featureLevel(client)) >= LEVELS.stopTimes) return services
+  if (names.length === 0 || (await featureLevel(client)) >= LEVELS.optionalDependencies) return services
   onWarning(
-    `required: false needs feature level ${LEVELS.stopTimes}. Until every manager is upgraded, a failed dependency holds back ${names.join(', ')}`,
+    `required: false needs feature level ${LEVELS.optionalDependencies}. Until every manager is upgraded, a failed dependency holds back ${names.join(', ')}`,
   )
   return services.map((service) => {
     const { [OPTIONAL_DEPENDENCIES_LABEL]: _optional, ...Labels } = service.Spec.Labels ?? {}

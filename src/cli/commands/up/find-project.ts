@@ -21,6 +21,8 @@ export interface FoundProject {
   readonly name: string
   /** false if the name is that of the project's folder */
   readonly isNamed: boolean
+  /** with --compatibility, under which Compose names containers as its version 1 did */
+  readonly isCompatible?: boolean
   /** reads a switch such as COMPOSE_IGNORE_ORPHANS */
   isOn(variable: string): boolean
   readonly files: readonly ComposeFile[]
@@ -72,7 +74,14 @@ export async function findProject(
   const own = { COMPOSE_PROJECT_NAME: name, ...(profiles.length > 0 && { COMPOSE_PROFILES: profiles.join(',') }) }
   const environment = { ...context.environment, ...own }
   const isOn = (variable: string): boolean => isTrue(lookup(variable))
-  return { name, isNamed: Boolean(written), isOn, files, settings: { ...settings, environment, isBuilding: true } }
+  return {
+    name,
+    isNamed: Boolean(written),
+    isCompatible: flags.on('compatibility'),
+    isOn,
+    files,
+    settings: { ...settings, environment, isBuilding: true },
+  }
 }
 
 function envFiles({ environment }: Context, flags: Flags, folders: readonly string[]): readonly string[] {

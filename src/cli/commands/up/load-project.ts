@@ -21,14 +21,14 @@ export interface LoadedProject {
 
 /** @throws {ComposeError | CliError} */
 export function loadProject(
-  { name: stack, files, settings }: Pick<FoundProject, 'name' | 'files' | 'settings'>,
+  { name: stack, files, settings, isCompatible }: Pick<FoundProject, 'name' | 'files' | 'settings' | 'isCompatible'>,
   deployed: Deployed,
 ): LoadedProject {
   const loaded = loadCompose(files, settings)
   const warnings = [...loaded.warnings]
   const warn = (text: string): void => void warnings.push(text)
   const named = withValidNames(stack, withProjectDefaults(stack, withDisabledChecks(loaded.model)), warn)
-  const connected = withProjectNetworks(stack, named, warn)
+  const connected = withProjectNetworks(stack, named, isCompatible ? ['-', '_'] : ['-'], warn)
   // `volumes_from` must copy anonymous volumes with their names, and bind mounts before files that travel leave the model.
   const model = withSharing(withNamedVolumes(withBoundFolders(connected, settings.directory)))
   const project = { stack, root: settings.directory, home: settings.environment.HOME }

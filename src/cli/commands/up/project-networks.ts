@@ -11,12 +11,22 @@ import { ComposeError, place } from '../../compose/node.ts'
 const OVERLAY_OPTIONS = [ENCRYPTED_OPTION, MTU_OPTION, VXLAN_IDS_OPTION]
 const DEFAULT_ADDRESS_OPTION = 'com.docker.network.bridge.host_binding_ipv4'
 
-/** @throws {ComposeError} for a link that cannot resolve */
-export function withProjectNetworks(stack: string, model: ComposeModel, warn: (text: string) => void): ComposeModel {
+/**
+ * @param separators between the parts of the names that Compose makes up for containers
+ * @throws {ComposeError} for a link that cannot resolve
+ */
+export function withProjectNetworks(
+  stack: string,
+  model: ComposeModel,
+  separators: readonly string[],
+  warn: (text: string) => void,
+): ComposeModel {
   const links = linkNames(model)
   const services = [...model.services].map(([key, service]): [string, ServiceModel] => [
     key,
-    withLinksAwaited(withNames(stack, key, withPorts(key, service, model, warn), model, links.get(key) ?? [])),
+    withLinksAwaited(
+      withNames(stack, key, withPorts(key, service, model, warn), model, links.get(key) ?? [], separators),
+    ),
   ])
   const networks = [...model.networks].map(([key, network]): [string, NetworkModel] => [
     key,
@@ -60,13 +70,18 @@ function withNames(
   service: ServiceModel,
   model: ComposeModel,
   links: readonly string[],
+  separators: readonly string[],
 ): ServiceModel {
   if (service.network_mode) return service
   const networks = [...networksOf(service)].map(([name, attachment]) => {
     const network = model.networks.get(name)
     // The names that the user has not written stay off shared networks, where a deployer may not take them.
-    const container = service.container_name || (network?.external ? key : `${stack}-${key}-1`)
-    const plain = [...(attachment?.aliases ?? []), container, ...links]
+    const madeUp = network?.external ? [] : separators.map((separator) => [stack, key, 1].join(separator))
+    const plain = [
+      ...(attachment?.aliases ?? []),
+      ...(service.container_name ? [service.container_name] : madeUp),
+      ...links,
+    ]
     const fullName = network?.name || scopedName(stack, name)
     // The name server appends only the network's name in the cluster.
     const dotted = fullName.includes('.') ? [key, ...plain].map((alias) => `${alias}.${fullName}`) : []

@@ -105,7 +105,7 @@ export async function openKeptLogs(
 }
 
 function canSelect({ olderLevel = Infinity }: Node, subject: LogSubject): boolean {
-  return subject.kind !== 'service' || !subject.parts || olderLevel >= LEVELS.stopTimes
+  return subject.kind !== 'service' || !subject.parts || olderLevel >= LEVELS.replicaLogs
 }
 
 /** Each node sends its own last `tail` lines. Returns, for each node, how many of these are not among the last `tail` lines overall. */
