@@ -1,7 +1,9 @@
 // Under Compose, a container sees an edit of a mounted file at once. This finds the edits that a deployed service has not got.
 
 import { Writable } from 'node:stream'
+import { namesInLabels } from '../../../api/http/route-uses.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -19,9 +21,22 @@ import type { ProjectService } from './services.ts'
 /** Listing this many files takes about a tenth of a second. */
 const QUICK_FILES = 10_000
 
-/** Whether an edit on this machine can concern the service. */
+/**
+ * Names the edits that these services lack, on standard error. For a command that would make a program read them under Compose. It says
+ * nothing if the project's files are not at hand.
+ */
+export async function nameUnsentEdits(
+  context: Context,
+  flags: Flags,
+  services: readonly ProjectService[],
+): Promise<void> {
+  const planned = await silentPlan(context, withFlags(flags, { 'resolve-image': 'never' }), services.filter(hasMounts))
+  if (planned) await warnOfEdits(context, withSmallFolders(planned), services)
+}
+
+/** Whether an edit on this machine can concern the service. A secret or config that its routes read counts as mounted. */
 export function hasMounts({ service: { Spec } }: ProjectService): boolean {
-  return payloadsOf(Spec).length > 0 || volumeMounts(Spec).length > 0
+  return payloadsOf(Spec).length > 0 || volumeMounts(Spec).length > 0 || routePayloadsOf(Spec).length > 0
 }
 
 /** A plan that builds, prints and changes nothing; undefined without services, or if the project cannot be planned. */
@@ -53,12 +68,18 @@ export async function warnOfEdits(
   planned: PlannedProject,
   services: readonly ProjectService[],
 ): Promise<void> {
-  const edited = services.map((one) => ({ key: one.key, files: editedFiles(planned, one.service.Spec) }))
-  const keys = edited.flatMap(({ key, files }) => (files.length > 0 ? key : []))
-  const files = printable([...new Set(edited.flatMap((one) => one.files))].join(', '))
+  const edited = services.map(({ key, service: { Spec } }) => ({
+    key,
+    mounted: editedFiles(planned, Spec),
+    routed: editedRouteFiles(planned, Spec),
+  }))
+  const keys = edited.flatMap(({ key, mounted, routed }) => (mounted.length + routed.length > 0 ? key : []))
+  const restarted = edited.flatMap(({ key, mounted }) => (mounted.length > 0 ? key : []))
+  const files = printable([...new Set(edited.flatMap(({ mounted, routed }) => [...mounted, ...routed]))].join(', '))
+  const restart = restarted.length > 0 ? ` and restart ${restarted.join(', ')}` : ''
   if (keys.length > 0)
     context.stderr.write(
-      `These edits have not arrived: ${files}\nTo send them and restart ${keys.join(', ')}, run: ${printable(upCommandText(planned.flags, [], keys))}\n`,
+      `These edits have not arrived: ${files}\nTo send them${restart}, run: ${printable(upCommandText(planned.flags, [], keys))}\n`,
     )
   const wanted = planned.prepared.desired.services
     .map(({ Spec }) => Spec)
@@ -75,6 +96,19 @@ function editedFiles({ prepared: { desired, plan } }: PlannedProject, deployed: 
   return plan.Actions.filter(
     ({ Kind, Base, Name }) => wanted.includes(`${Kind} ${Base}`) && !has.includes(`${Kind} ${Name}`),
   ).map(({ Kind, Base }) => packedPath(desired, Base) ?? `${Kind} ${Base}`)
+}
+
+/** A route reads the newest version of a secret or config, so it lacks just the contents that are not stored yet. */
+function editedRouteFiles({ prepared: { plan } }: PlannedProject, deployed: ServiceSpec): readonly string[] {
+  return plan.Actions.filter(({ Action }) => Action === 'create' || Action === 'rotate')
+    .map(({ Kind, Base }) => `${Kind} ${Base}`)
+    .filter((name) => routePayloadsOf(deployed).includes(name))
+}
+
+function routePayloadsOf({ Labels }: ServiceSpec): readonly string[] {
+  return (['secret', 'config'] as const).flatMap((kind) =>
+    namesInLabels(Labels?.[STACK_LABEL] ?? '', Labels, kind).map((name) => `${kind} ${name}`),
+  )
 }
 
 function payloadsOf({ TaskTemplate }: ServiceSpec): readonly string[] {
