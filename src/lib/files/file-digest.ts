@@ -3,8 +3,10 @@
 import { createHash } from 'node:crypto'
 import { constants } from 'node:fs'
 import { lstat, open, readlink } from 'node:fs/promises'
+import { fsPath } from './byte-names.ts'
 
-export async function fileDigest(path: string): Promise<string> {
+export async function fileDigest(name: string): Promise<string> {
+  const path = fsPath(name)
   const hash = createHash('sha256')
   if ((await lstat(path)).isSymbolicLink()) return hash.update(await readlink(path, 'buffer')).digest('base64url')
   // Somebody may have put a link or a pipe in the file's place.

@@ -1,0 +1,153 @@
+// The header of a file in a tar archive: POSIX's ustar and pax. Names are those of byte-names.ts, which the package tar-stream would garble.
+
+import { decodeName, encodeName } from '../files/byte-names.ts'
+
+export const BLOCK_BYTES = 512
+export const END_OF_ARCHIVE: Buffer = Buffer.alloc(2 * BLOCK_BYTES)
+
+const FLAGS = {
+  file: '0',
+  link: '1',
+  symlink: '2',
+  directory: '5',
+  fifo: '6',
+  pax: 'x',
+  'long-name': 'L',
+  'long-link': 'K',
+} as const
+type Flagged = keyof typeof FLAGS
+
+export interface TarHeader {
+  readonly name: string
+  /** `link` is a hard link. `pax`, and GNU's `long-name` and `long-link`, hold fields of the entry that follows. */
+  readonly type: Flagged | 'other'
+  readonly linkname: string
+  readonly mode: number
+  readonly uid: number
+  readonly gid: number
+  /** in bytes */
+  readonly size: number
+  /** in seconds */
+  readonly mtime: number
+}
+
+type Field = readonly [offset: number, length: number]
+
+const NUMBERS = { mode: [100, 8], uid: [108, 8], gid: [116, 8], size: [124, 12], mtime: [136, 12] } as const
+const NUMBER_KEYS = Object.keys(NUMBERS) as readonly (keyof typeof NUMBERS)[]
+const NAME: Field = [0, 100]
+const CHECKSUM: Field = [148, 8]
+const FLAG_AT = 156
+const LINKNAME: Field = [157, 100]
+const MAGIC: Field = [257, 8]
+const PREFIX: Field = [345, 155]
+const USTAR = 'ustar\x0000'
+const TYPES = new Map(Object.entries(FLAGS).map(([type, flag]) => [flag.charCodeAt(0), type as Flagged]))
+
+/** One block. What does not fit into it stands in a pax entry before it. */
+export function encodeHeader(header: TarHeader & { readonly type: Flagged }): Buffer {
+  const block = Buffer.allocUnsafe(BLOCK_BYTES).fill(0)
+  const records: Buffer[] = []
+  for (const [key, text, [offset, length]] of [
+    ['path', header.name, NAME],
+    ['linkpath', header.linkname, LINKNAME],
+  ] as const) {
+    const bytes = encodeName(text)
+    if (bytes.copy(block, offset, 0, length) < bytes.length) records.push(paxRecord(key, bytes))
+  }
+  for (const key of NUMBER_KEYS) {
+    const fits = header[key] >= 0 && header[key] < 8 ** (NUMBERS[key][1] - 1)
+    writeNumber(block, NUMBERS[key], fits ? header[key] : 0)
+    if (!fits) records.push(paxRecord(key, Buffer.from(String(header[key]))))
+  }
+  block[FLAG_AT] = FLAGS[header.type].charCodeAt(0)
+  block.write(USTAR, MAGIC[0], 'latin1')
+  writeNumber(block, CHECKSUM, checksumOf(block))
+  if (records.length === 0) return block
+  const body = Buffer.concat(records)
+  const pax = { name: 'PaxHeader', type: 'pax', linkname: '', mode: 0, uid: 0, gid: 0, mtime: 0 } as const
+  return Buffer.concat([encodeHeader({ ...pax, size: body.length }), body, paddingAfter(body.length), block])
+}
+
+/** The zeros that fill the last block of a body. */
+export function paddingAfter(sizeBytes: number): Buffer {
+  return END_OF_ARCHIVE.subarray(0, (BLOCK_BYTES - (sizeBytes % BLOCK_BYTES)) % BLOCK_BYTES)
+}
+
+/** @returns undefined for a block of zeros, which ends an archive @throws {Error} if the block is damaged */
+export function decodeHeader(block: Buffer): TarHeader | undefined {
+  if (block.equals(END_OF_ARCHIVE.subarray(BLOCK_BYTES))) return undefined
+  if (readNumber(block, CHECKSUM) !== checksumOf(block)) throw damaged()
+  const isUstar = block.toString('latin1', MAGIC[0], MAGIC[0] + MAGIC[1]) === USTAR
+  const prefix = isUstar ? readText(block, PREFIX) : ''
+  return checked({
+    name: (prefix && `${prefix}/`) + readText(block, NAME),
+    type: block[FLAG_AT] === 0 ? 'file' : (TYPES.get(block[FLAG_AT]!) ?? 'other'),
+    linkname: readText(block, LINKNAME),
+    mode: readNumber(block, NUMBERS.mode),
+    uid: readNumber(block, NUMBERS.uid),
+    gid: readNumber(block, NUMBERS.gid),
+    size: readNumber(block, NUMBERS.size),
+    mtime: readNumber(block, NUMBERS.mtime),
+  })
+}
+
+/** What the body of such an entry says about the entry that follows. @throws {Error} if it is damaged */
+export function decodeExtension(type: 'pax' | 'long-name' | 'long-link', body: Buffer): Partial<TarHeader> {
+  if (type !== 'pax') return { [type === 'long-name' ? 'name' : 'linkname']: readText(body, [0, body.length]) }
+  const fields: { -readonly [Key in keyof TarHeader]?: TarHeader[Key] } = {}
+  for (let rest = body; rest.length > 0; ) {
+    const [space, equals] = [rest.indexOf(' '), rest.indexOf('=')]
+    const length = Number(rest.toString('latin1', 0, space))
+    if (!(space > 0 && space < equals && equals < length && rest[length - 1] === 0x0a)) throw damaged()
+    const [key, value] = [rest.toString('latin1', space + 1, equals), decodeName(rest.subarray(equals + 1, length - 1))]
+    if (key === 'path') fields.name = value
+    else if (key === 'linkpath') fields.linkname = value
+    else if (key === 'uid' || key === 'gid' || key === 'size' || key === 'mtime') fields[key] = Number(value)
+    rest = rest.subarray(length)
+  }
+  return checked(fields)
+}
+
+function checked<Fields extends Partial<TarHeader>>(fields: Fields): Fields {
+  const { size = 0 } = fields
+  if (Number.isSafeInteger(size) && size >= 0 && NUMBER_KEYS.every((key) => Number.isFinite(fields[key] ?? 0)))
+    return fields
+  throw damaged()
+}
+
+/** A record begins with its length, which counts its own digits too. */
+function paxRecord(key: string, value: Buffer): Buffer {
+  const rest = ` ${key}=\n`.length + value.length
+  const length = rest + String(rest + String(rest).length).length
+  return Buffer.concat([Buffer.from(`${length} ${key}=`), value, Buffer.from('\n')])
+}
+
+/** The checksum's own field counts as spaces. */
+function checksumOf(block: Buffer): number {
+  const [offset, length] = CHECKSUM
+  let sum = 0x20 * length
+  for (let at = 0; at < BLOCK_BYTES; at++) if (at < offset || at >= offset + length) sum += block[at]!
+  return sum
+}
+
+function writeNumber(block: Buffer, [offset, length]: Field, value: number): void {
+  block.write(value.toString(8).padStart(length - 1, '0'), offset, 'latin1')
+}
+
+/** Octal digits or, if the first bit is set, GNU's binary number. */
+function readNumber(block: Buffer, [offset, length]: Field): number {
+  if (block[offset]! < 0x80) return Number.parseInt(block.toString('latin1', offset, offset + length), 8) || 0
+  return Number(BigInt.asIntN(8 * length - 1, BigInt(`0x${block.toString('hex', offset, offset + length)}`)))
+}
+
+function readText(block: Buffer, [offset, length]: Field): string {
+  if (block[offset] === 0) return ''
+  const field = block.subarray(offset, offset + length)
+  const end = field.indexOf(0)
+  return decodeName(end < 0 ? field : field.subarray(0, end))
+}
+
+function damaged(): Error {
+  return new Error('the archive is damaged')
+}
