@@ -10,11 +10,13 @@ import { type Headers, pack } from 'tar-stream'
 import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { requireCurrentData, requireLastingPath } from '../../src/cli/commands/compose/cp-ended.ts'
+import { lossNotice, possibleLinks } from '../../src/cli/commands/compose/cp-mounts.ts'
 import { unpack } from '../../src/cli/commands/compose/cp-unpack.ts'
 import { VERSION } from '../../src/lib/version.ts'
 import { swarmctl } from './compose-run.ts'
 
 const DATA: Headers = { name: 'data/', type: 'directory' }
+const SILENT = { warn: () => {}, placed: () => {} }
 
 /** Unpacks archives of `data` into a folder, beside which lies `outside/secret`. */
 function site(test: Test) {
@@ -25,7 +27,7 @@ function site(test: Test) {
     for (const entry of entries) archive.entry(entry, entry.type ? Buffer.alloc(0) : 'new')
     archive.finalize()
     const stream = Readable.from([(await buffer(archive)).subarray(0, bytes)])
-    await unpack(stream, 'data', { folder: target, name: 'data' }, () => {})
+    await unpack(stream, 'data', { folder: target, name: 'data' }, SILENT)
   }
   return { target, outside, copy }
 }
@@ -84,6 +86,20 @@ t.test('a container that has ended takes files only into a volume, and only whil
   t.doesNotThrow(() => requireCurrentData(ended, volume('a', 'idle')))
   for (const volumes of [volume('b', 'idle'), volume('a', 'moving')])
     t.throws(() => requireCurrentData(ended, volumes), /rows has moved/)
+})
+
+t.test('a copy outside all volumes gets a notice, unless the container is that of a run', async (t) => {
+  const Mounts = [
+    { Source: 'rows', Target: '/srv/data' },
+    { Type: 'tmpfs', Target: '/srv/data/tmp' },
+  ]
+  const web = { key: 'web', isOneOff: false, task: { Spec: { ContainerSpec: { Mounts } } } as unknown as TaskJson }
+  t.equal(lossNotice(web, '/srv/data/x'), undefined)
+  for (const path of ['/etc/x', '/srv/data/tmp/x'])
+    t.match(lossNotice(web, path), 'container of web will lack the copy.')
+  t.match(lossNotice(web, '/srv'), 'the copied files that lie outside its volumes')
+  t.equal(lossNotice({ ...web, isOneOff: true }, '/etc/x'), undefined)
+  t.strictSame(possibleLinks(web.task, '/srv/www/a/x'), ['/srv/www/a', '/srv/www'])
 })
 
 t.test('compose version names swarmctl, and needs no daemon or project', async (t) => {

@@ -1,23 +1,19 @@
 // Checks a copy to or from a container that has ended. Unlike under Compose, that container never starts again, and its volumes may have
 // moved to another node.
 
-import { posix } from 'node:path'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { ProjectContainer } from './containers.ts'
+import { isLasting } from './cp-mounts.ts'
 
 type Ended = Pick<ProjectContainer, 'name' | 'task'>
 
 /** @throws {CliError} unless the next container will find what is written at the path */
 export function requireLastingPath({ task }: Ended, path: string): void {
-  const asFolder = (text: string): string => posix.join('/', text, '/')
-  const [innermost] = (task.Spec?.ContainerSpec?.Mounts ?? [])
-    .filter(({ Target = '' }) => asFolder(path).startsWith(asFolder(Target)))
-    .toSorted((a, b) => asFolder(b.Target ?? '').length - asFolder(a.Target ?? '').length)
-  if (innermost?.Source) return
+  if (isLasting(task, path)) return
   throw new CliError(
     `it has ended, and the next container would lack ${quote(path)}, which is in no volume: start the service first`,
   )

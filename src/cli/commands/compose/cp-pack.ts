@@ -1,71 +1,69 @@
 // Packs a file or folder of this machine into a tar archive, as a stream. A symbolic link is packed as a link.
 
-import { createReadStream, lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs'
-import { join, posix } from 'node:path'
-import { PassThrough, type Readable } from 'node:stream'
-import { type Headers, type Pack, pack } from 'tar-stream'
+import { closeSync, lstatSync, openSync, readSync, type Stats } from 'node:fs'
+import { sep } from 'node:path'
+import { Readable } from 'node:stream'
+import { END_OF_ARCHIVE, encodeHeader, paddingAfter } from '../../../lib/encoding/tar-header.ts'
+import { fsPath, readLink, readNames } from '../../../lib/files/byte-names.ts'
 import { containerMode, slashed } from '../../../lib/files/local-path.ts'
+import { quote } from '../../../lib/go-text/fmt.ts'
+import { CliError } from '../../line/cli-error.ts'
 
-/** tar-stream garbles larger numbers in a plain header. */
-const LARGEST = { uid: 0o777777, gid: 0o777777, size: 8 ** 11 - 1, mtime: 2 ** 31 - 1 } as const
+/** Each chunk costs a write here, and a read and a write in every daemon on the way. So small files share one. */
+const CHUNK_BYTES = 256 * 1024
 
 /** @param name of `path` in the archive; empty: only its contents are packed. The stream fails if a file cannot be read. */
 export function packPath(path: string, name: string): Readable {
-  const archive = pack()
-  const output = archive.pipe(new PassThrough())
-  archive.on('error', (error) => output.destroy(error))
-  output.on('close', () => archive.destroy())
-  add(archive, path, name).then(
-    () => archive.finalize(),
-    (error: unknown) => output.destroy(error as Error),
-  )
-  return output
+  return Readable.from(chunksOf(path, name), { objectMode: false })
 }
 
-async function add(archive: Pack, path: string, name: string): Promise<void> {
-  const stats = lstatSync(path)
-  const header = name === '' ? undefined : headerOf(path, name, stats)
-  if (header) {
-    await new Promise<void>((resolve, reject) => {
-      const ended = (error?: Error | null): void => (error ? reject(error) : resolve())
-      if (!header.size) return void archive.entry(header, Buffer.alloc(0), ended)
-      // A log may grow while it is read.
-      const file = createReadStream(path, { end: header.size - 1 }).on('error', reject)
-      file.pipe(
-        archive
-          .entry(header, ended)
-          .on('error', reject)
-          .on('close', () => file.destroy()),
-      )
-    })
+function* chunksOf(path: string, name: string): Iterable<Buffer> {
+  let [pieces, sizeBytes]: [Buffer[], number] = [[], 0]
+  for (const piece of piecesOf(path, name)) {
+    pieces.push(piece)
+    sizeBytes += piece.length
+    if (sizeBytes < CHUNK_BYTES) continue
+    yield pieces.length === 1 ? piece : Buffer.concat(pieces)
+    ;[pieces, sizeBytes] = [[], 0]
   }
-  if (!stats.isDirectory()) return
-  for (const child of readdirSync(path).sort()) await add(archive, join(path, child), posix.join(name, child))
+  yield Buffer.concat([...pieces, END_OF_ARCHIVE])
+}
+
+function* piecesOf(path: string, name: string): Iterable<Buffer> {
+  const stats = lstatSync(fsPath(path))
+  const type = typeOf(stats)
+  if (type === undefined) return
+  const { uid, gid } = stats
+  const size = type === 'file' ? stats.size : 0
+  const linkname = type === 'symlink' ? slashed(readLink(path)) : ''
+  const [mode, mtime] = [containerMode(stats.mode & 0o7777), Math.floor(stats.mtimeMs / 1000)]
+  if (name !== '') yield encodeHeader({ name, type, linkname, mode, uid, gid, size, mtime })
+  if (size > 0) yield* contentsOf(path, size)
+  if (type !== 'directory') return
+  for (const child of readNames(path).sort()) yield* piecesOf(path + sep + child, name ? `${name}/${child}` : child)
+}
+
+/** A log may grow while it is read, so this ends at the size that the header has. */
+function* contentsOf(path: string, sizeBytes: number): Iterable<Buffer> {
+  const file = openSync(fsPath(path), 'r')
+  try {
+    for (let leftBytes = sizeBytes; leftBytes > 0; ) {
+      const piece = Buffer.allocUnsafe(Math.min(leftBytes, CHUNK_BYTES))
+      const readBytes = readSync(file, piece)
+      if (readBytes === 0) throw new CliError(`${quote(path)} has shrunk while it was read`)
+      leftBytes -= readBytes
+      yield piece.subarray(0, readBytes)
+    }
+  } finally {
+    closeSync(file)
+  }
+  yield paddingAfter(sizeBytes)
 }
 
 /** Undefined for a socket or a device, which means nothing on another machine. */
-function headerOf(path: string, name: string, stats: Stats): Headers | undefined {
-  const type = stats.isFile()
-    ? 'file'
-    : stats.isDirectory()
-      ? 'directory'
-      : stats.isSymbolicLink()
-        ? 'symlink'
-        : stats.isFIFO()
-          ? 'fifo'
-          : undefined
-  if (type === undefined) return undefined
-  const { uid, gid } = stats
-  const numbers = { uid, gid, size: type === 'file' ? stats.size : 0, mtime: Math.floor(stats.mtimeMs / 1000) }
-  const fits = Object.entries(numbers).every(
-    ([key, value]) => value >= 0 && value <= LARGEST[key as keyof typeof LARGEST],
-  )
-  return {
-    name,
-    type,
-    size: numbers.size,
-    mode: containerMode(stats.mode & 0o7777),
-    ...(fits ? { uid, gid, mtime: stats.mtime } : { mtime: new Date(0), pax: numbers }),
-    ...(type === 'symlink' && { linkname: slashed(readlinkSync(path)) }),
-  }
+function typeOf(stats: Stats): 'file' | 'directory' | 'symlink' | 'fifo' | undefined {
+  if (stats.isFile()) return 'file'
+  if (stats.isDirectory()) return 'directory'
+  if (stats.isSymbolicLink()) return 'symlink'
+  return stats.isFIFO() ? 'fifo' : undefined
 }

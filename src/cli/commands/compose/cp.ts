@@ -1,16 +1,18 @@
 // `swarmctl compose cp`.
 
-import { accessSync, constants, lstatSync, realpathSync, statSync } from 'node:fs'
+import { accessSync, constants, lstatSync, statSync } from 'node:fs'
 import type { IncomingHttpHeaders } from 'node:http'
 import { dirname, posix, resolve } from 'node:path'
-import { PassThrough, type Readable } from 'node:stream'
+import { addAbortSignal, PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { errorMessage } from '../../../lib/errors.ts'
+import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { encodeName, fsPath, realPath } from '../../../lib/files/byte-names.ts'
 import { slashed } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
-import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -18,6 +20,9 @@ import { PROGRAM } from '../../line/program.ts'
 import { clusterVolumes } from '../up/deployed-project.ts'
 import { atContainer, type ProjectContainer, projectContainers } from './containers.ts'
 import { requireCurrentData, requireLastingPath } from './cp-ended.ts'
+import { untilInterrupted } from './cp-interruption.ts'
+import { lossNotice, possibleLinks } from './cp-mounts.ts'
+import { exactOperand } from './cp-operand.ts'
 import { packPath } from './cp-pack.ts'
 import { type CopySource, entryName, type Landing, landingOf, namesFolder, splitOperand } from './cp-paths.ts'
 import { unpack } from './cp-unpack.ts'
@@ -30,6 +35,12 @@ interface PathStat {
   readonly linkTarget: string
 }
 
+interface Target extends Landing {
+  readonly container: ProjectContainer
+  /** of the copy, with the links above it resolved */
+  readonly path: string
+}
+
 /** The operand for a tar archive on standard input or output. */
 const STREAM = '-'
 /** Bits of Go's file modes. */
@@ -40,7 +51,7 @@ export async function cp(
   flags: Flags,
   [source = '', destination = '']: readonly string[],
 ): Promise<void> {
-  const [from, to] = [splitOperand(source), splitOperand(destination)]
+  const [from, to] = [splitOperand(exactOperand(source)), splitOperand(exactOperand(destination))]
   if (from.path === '') throw new CliError('source can not be empty')
   if (to.path === '') throw new CliError('destination can not be empty')
   if (from.service && to.service) throw new CliError('copying between services is not supported')
@@ -82,19 +93,43 @@ async function copyOut(
   const local = destination === STREAM ? undefined : localDestination(destination)
   await atContainer(container, async () => {
     if (!container.isRunning) requireCurrentData(container, await clusterVolumes(client))
-    const path = (flags.on('follow-link') && (await statIn(client, container, source))?.linkTarget) || source
-    const request = { headers: CLUSTER_VIEW, query: { path }, lasts: 'long' } as const
-    const archive = await client.stream('GET', `${container.path}/archive`, request)
+    const link = flags.on('follow-link') ? await statIn(client, container, source) : undefined
+    const path = (await targetOf(client, container, source, link)) ?? source
+    const archive = await client.stream('GET', archiveUrl(container, path), { headers: CLUSTER_VIEW, lasts: 'long' })
     try {
-      if (!local) {
-        context.endWithReader(BROKEN_PIPE)
-        return await pipeline(archive, context.stdout, { end: false })
-      }
+      if (!local) return await printArchive(context, archive)
       const found = { name: entryName(source), isFolder: statOf(archive.headers).isFolder }
-      const warn = (text: string): void => void context.stderr.write(`${text}\n`)
-      await unpack(archive, entryName(path), landingOf(found, local.path, local.kind), warn)
+      await saveArchive(context, archive, entryName(path), landingOf(found, local.path, local.kind))
     } finally {
       archive.destroy()
+    }
+  })
+}
+
+/** Signals keep their usual effect, because no handler would run while a write to a full pipe blocks. */
+async function printArchive(context: Context, archive: Readable): Promise<void> {
+  context.endWithReader(BROKEN_PIPE)
+  await pipeline(archive, context.stdout, { end: false }).catch((error: unknown) => {
+    throw cutShort(error, 'The archive on standard output is incomplete.')
+  })
+}
+
+async function saveArchive(context: Context, archive: Readable, root: string, landing: Landing): Promise<void> {
+  const counts = { folders: 0, files: 0 }
+  const path = quote(posix.join(landing.folder, landing.name))
+  await untilInterrupted(context, async (signal) => {
+    try {
+      await unpack(addAbortSignal(signal, archive), root, landing, {
+        warn: (text) => void context.stderr.write(`${text}\n`),
+        placed: (type) => void counts[type === 'directory' ? 'folders' : 'files']++,
+      })
+    } catch (error) {
+      throw cutShort(
+        signal.aborted ? signal.reason : error,
+        counts.folders + counts.files === 0
+          ? `Nothing was copied to ${path}.`
+          : `The copy in ${path} is incomplete: it has got ${countText(counts.files, 'whole file')}, and the others are missing or as they were.`,
+      )
     }
   })
 }
@@ -109,59 +144,78 @@ async function copyIn(
 ): Promise<void> {
   const client = await context.client()
   const local = source === STREAM ? undefined : localSource(source, flags.on('follow-link'))
-  const landings = await Promise.all(
-    containers.map((container) => atContainer(container, () => landingIn(client, container, local, destination))),
+  const targets = await Promise.all(
+    containers.map((container) => atContainer(container, () => targetIn(client, container, local, destination))),
   )
-  const results = await Promise.allSettled(
-    containers.map((container, at) => {
-      const { folder, name } = landings[at]!
-      const query = { path: folder, noOverwriteDirNonDir: true, copyUIDGID: flags.on('archive') || undefined }
-      return atContainer(container, () =>
-        upload(client, container, query, local ? packPath(local.path, name) : context.stdin.pipe(new PassThrough())),
-      )
-    }),
-  )
-  const errors = results.flatMap((result) => (result.status === 'rejected' ? errorMessage(result.reason) : []))
-  if (errors.length > 0) throw new CliError([...new Set(errors)].join('\n'))
+  const bodyFor = ({ name }: Target): Readable =>
+    local ? packPath(local.path, name) : context.stdin.pipe(new PassThrough())
+  await untilInterrupted(context, async (signal) => {
+    const results = await Promise.allSettled(
+      targets.map(async (target) => {
+        await atContainer(target.container, () => upload(client, target, flags.on('archive'), bodyFor(target), signal))
+        return lossNotice(target.container, target.path)
+      }),
+    )
+    const notices = results.flatMap((result) => (result.status === 'fulfilled' ? (result.value ?? []) : []))
+    for (const notice of new Set(notices)) context.stderr.write(`${notice}\n`)
+    const errors = results.flatMap((result) => (result.status === 'rejected' ? errorMessage(result.reason) : []))
+    if (errors.length > 0) throw new CliError([...new Set(errors)].join('\n'))
+  })
 }
 
 /** @param source undefined for an archive */
-async function landingIn(
+async function targetIn(
   client: ApiClient,
   container: ProjectContainer,
   source: CopySource | undefined,
   destination: string,
-): Promise<Landing> {
+): Promise<Target> {
   const given = await statIn(client, container, destination)
-  const path = given?.linkTarget || destination
-  const stat = given?.linkTarget ? await statIn(client, container, path) : given
-  if (stat?.isSpecial) throw new CliError(`destination ${quote(path)} must be a directory or a regular file`)
-  if (!source && !stat?.isFolder) throw new CliError(`destination ${quote(path)} must be a directory`)
-  const landing = landingOf(
-    source ?? { name: '', isFolder: true },
-    path,
-    stat ? (stat.isFolder ? 'folder' : 'file') : 'missing',
-  )
+  const linked = await targetOf(client, container, destination, given)
+  const named = linked ?? destination
+  const stat = linked ? await statIn(client, container, linked) : given
+  if (stat?.isSpecial) throw new CliError(`destination ${quote(named)} must be a directory or a regular file`)
+  if (!source && !stat?.isFolder) throw new CliError(`destination ${quote(named)} must be a directory`)
+  const kind = stat ? (stat.isFolder ? 'folder' : 'file') : 'missing'
+  const landing = landingOf(source ?? { name: '', isFolder: true }, named, kind)
+  const path = await withoutLinks(client, container, posix.resolve(landing.folder, landing.name))
   if (!container.isRunning) {
-    requireLastingPath(container, posix.join(landing.folder, landing.name))
+    requireLastingPath(container, path)
     requireCurrentData(container, await clusterVolumes(client))
   }
-  return landing
+  return { ...landing, container, path }
+}
+
+/** Resolves the links above the path, as far as they decide whether it lies in a volume. */
+async function withoutLinks(client: ApiClient, container: ProjectContainer, path: string): Promise<string> {
+  for (const folder of possibleLinks(container.task, path)) {
+    const target = (await statIn(client, container, folder))?.linkTarget
+    if (target) return posix.join(target, posix.relative(folder, path))
+  }
+  return path
 }
 
 async function upload(
   client: ApiClient,
-  { path }: ProjectContainer,
-  query: Readonly<Record<string, string | boolean | undefined>>,
+  { container, folder, path }: Target,
+  keepsOwners: boolean,
   body: Readable,
+  interrupted: AbortSignal,
 ): Promise<void> {
   const failed = new AbortController()
   body.on('error', (error) => failed.abort(error))
+  interrupted.addEventListener('abort', () => failed.abort(interrupted.reason), { signal: failed.signal })
+  const url = archiveUrl(container, folder, `&noOverwriteDirNonDir=true${keepsOwners ? '&copyUIDGID=true' : ''}`)
   const headers = { ...CLUSTER_VIEW, 'Content-Type': 'application/x-tar' }
   try {
-    await client.text('PUT', `${path}/archive`, { headers, query, body, signal: failed.signal, lasts: 'long' })
+    await client.text('PUT', url, { headers, body, signal: failed.signal, lasts: 'long' })
   } catch (error) {
-    throw failed.signal.aborted ? failed.signal.reason : error
+    // With such a status, the engine has refused the place, and read nothing.
+    if (error instanceof DaemonError && error.status < 500) throw error
+    throw cutShort(
+      failed.signal.aborted ? failed.signal.reason : error,
+      `The copy in ${container.name}:${printable(path)} may be incomplete: the engine writes in place, so a file may be cut short or missing. Copy it again.`,
+    )
   } finally {
     // The engine may refuse an archive before its end, and the request would stay open.
     failed.abort()
@@ -176,9 +230,37 @@ function inContainer(path: string): string {
 
 /** Undefined if the engine refuses. That answer has no text, so the request that follows has to give the reason. */
 async function statIn(client: ApiClient, container: ProjectContainer, path: string): Promise<PathStat | undefined> {
-  const request = { headers: CLUSTER_VIEW, query: { path } }
-  const answer = await client.answer('HEAD', `${container.path}/archive`, request).catch(ignoreDaemonError)
+  const answer = await client
+    .answer('HEAD', archiveUrl(container, path), { headers: CLUSTER_VIEW })
+    .catch(ignoreDaemonError)
   return answer && statOf(answer.headers)
+}
+
+/** Where the link leads; undefined if it is none. @throws {CliError} */
+async function targetOf(
+  client: ApiClient,
+  container: ProjectContainer,
+  path: string,
+  stat: PathStat | undefined,
+): Promise<string | undefined> {
+  const target = stat?.linkTarget || undefined
+  // The engine answers in JSON, with U+FFFD for each byte that is not UTF-8.
+  if (!target?.includes('\ufffd') || (await statIn(client, container, target))) return target
+  throw new CliError(`${quote(path)} is a link to a name that is not UTF-8: give that name itself`)
+}
+
+/** URLSearchParams can encode only UTF-8. */
+function archiveUrl(container: ProjectContainer, path: string, more = ''): string {
+  const escaped = encodeName(path)
+    .toString('latin1')
+    .replace(/[^\w./-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
+  return `${container.path}/archive?path=${escaped}${more}`
+}
+
+/** The reason of a failure in the midst of a copy, and what that has left. */
+function cutShort(error: unknown, left: string): CliError {
+  const reason = errorCode(error) === 'ECONNRESET' ? 'the connection was lost' : errorMessage(error)
+  return new CliError(`${error instanceof CliError ? reason : printable(reason)}\n${left}`)
 }
 
 function statOf(headers: IncomingHttpHeaders): PathStat {
@@ -195,9 +277,9 @@ function absolute(given: string): string {
 
 function localSource(given: string, followsLink: boolean): CopySource & { readonly path: string } {
   const whole = absolute(given)
-  const path = followsLink || namesFolder(whole) ? realpathSync.native(whole) : whole
-  const stats = lstatSync(path)
-  if (!stats.isSymbolicLink()) accessSync(path, constants.R_OK)
+  const path = followsLink || namesFolder(whole) ? realPath(whole) : whole
+  const stats = lstatSync(fsPath(path))
+  if (!stats.isSymbolicLink()) accessSync(fsPath(path), constants.R_OK)
   if (!stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink())
     throw new CliError(`source ${quote(given)} must be a directory, a regular file or a link`)
   return { path, name: entryName(whole), isFolder: stats.isDirectory() }
@@ -206,11 +288,11 @@ function localSource(given: string, followsLink: boolean): CopySource & { readon
 function localDestination(given: string): { readonly path: string; readonly kind: 'folder' | 'file' | 'missing' } {
   const path = absolute(given)
   const parent = dirname(resolve(given))
-  if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory())
+  if (!statSync(fsPath(parent), { throwIfNoEntry: false })?.isDirectory())
     throw new CliError(`invalid output path: directory ${quote(parent)} does not exist`)
-  const stats = statSync(path, { throwIfNoEntry: false })
+  const stats = statSync(fsPath(path), { throwIfNoEntry: false })
   if (!stats) return { path, kind: 'missing' }
   if (!stats.isDirectory() && !stats.isFile())
     throw new CliError(`invalid output path: ${quote(given)} must be a directory or a regular file`)
-  return { path: slashed(realpathSync.native(path)), kind: stats.isDirectory() ? 'folder' : 'file' }
+  return { path: slashed(realPath(path)), kind: stats.isDirectory() ? 'folder' : 'file' }
 }
