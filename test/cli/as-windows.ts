@@ -44,10 +44,15 @@ function withoutRights(stats: unknown): unknown {
 
 const realpath = fs.realpathSync.native
 const realOnWindows = (path: string): string => onWindows(realpath(onLinux(path) as string))
-Object.assign(fs, { realpathSync: Object.assign((path: string) => realOnWindows(path), { native: realOnWindows }) })
+const native = (path: string, encoding?: string): string | Buffer =>
+  encoding === 'buffer' ? Buffer.from(realOnWindows(path)) : realOnWindows(path)
+Object.assign(fs, { realpathSync: Object.assign((path: string) => realOnWindows(path), { native }) })
 translate(fs, ['accessSync', 'existsSync', 'mkdirSync', 'openSync', 'readFileSync', 'readdirSync', 'watch'])
 translate(fs, ['lstatSync', 'statSync'], withoutRights)
-translate(fs, ['readlinkSync'], (target) => String(target).replaceAll('/', '\\'))
+translate(fs, ['readlinkSync'], (target) => {
+  const text = String(target).replaceAll('/', '\\')
+  return Buffer.isBuffer(target) ? Buffer.from(text) : text
+})
 
 const connect = net.Socket.prototype.connect as (this: net.Socket, ...args: unknown[]) => net.Socket
 Object.assign(net.Socket.prototype, {

@@ -183,11 +183,7 @@ t.test('a sync sends links as links, and reads nothing through them', async (t) 
   const batch = readBatch(copies(...names.map((name) => `src/${name}`)), (text) => t.fail(text))
   t.same(batch.deleted, ['/app/gone'])
   t.same(
-    (await readTar(await archiveOf(batch, { uid: 0, gid: 0 }))).map(({ name, isFile, data }) => [
-      name,
-      isFile,
-      String(data),
-    ]),
+    (await readTar(archiveOf(batch, { uid: 0, gid: 0 }))).map(({ name, isFile, data }) => [name, isFile, String(data)]),
     [
       ['app/a', true, 'text'],
       ['app/link', false, ''],

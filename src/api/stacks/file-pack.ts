@@ -3,6 +3,7 @@
 
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { decodeName, encodeName } from '../../lib/files/byte-names.ts'
 import { LIMITS } from '../limits.ts'
 
 const FORMAT = 1
@@ -11,7 +12,7 @@ const LARGEST_ID = 2 ** 32 - 2
 export const MODE_BITS = 0o1777
 
 interface Place {
-  /** relative to the mount, with `/` between the names; empty for the mounted file or folder itself */
+  /** relative to the mount, with `/` between the names (byte-names.ts); empty for the mounted file or folder itself */
   readonly path: string
   readonly mode: number
   readonly uid: number
@@ -43,14 +44,14 @@ export function decodePack(pack: Buffer): readonly PackEntry[] {
   const kinds = new Map<string, PackEntry['kind']>()
   const entries = rowsOf(pack.subarray(0, offset)).map((row): PackEntry => {
     const [kind, path, mode, uid, gid, detail] = Array.isArray(row) ? (row as readonly unknown[]) : []
-    if (!isText(path) || !isUpTo(mode, MODE_BITS) || !isUpTo(uid, LARGEST_ID) || !isUpTo(gid, LARGEST_ID))
+    if (!isName(path) || !isUpTo(mode, MODE_BITS) || !isUpTo(uid, LARGEST_ID) || !isUpTo(gid, LARGEST_ID))
       throw damaged('an entry has no valid path, mode or owner')
     if (kinds.has(path) || !(path === '' ? kind !== 'link' : kinds.get(folderOf(path)) === 'folder' && isPlain(path)))
       throw damaged('an entry lies in none of its folders, or appears twice')
     const place = { path, mode, uid, gid }
     let entry: PackEntry
     if (kind === 'folder') entry = { kind, ...place }
-    else if (kind === 'link' && isText(detail) && detail !== '') entry = { kind, ...place, target: detail }
+    else if (kind === 'link' && isName(detail) && detail !== '') entry = { kind, ...place, target: detail }
     else if (kind === 'file' && isUpTo(detail, pack.length - offset)) {
       entry = { kind, ...place, content: pack.subarray(offset, offset + detail) }
       offset += detail
@@ -78,9 +79,9 @@ function isPlain(path: string): boolean {
   return path.split('/').every((name) => name !== '' && name !== '.' && name !== '..')
 }
 
-/** Refuses half of a surrogate pair too, because two paths that differ only there name the same file. */
-function isText(value: unknown): value is string {
-  return typeof value === 'string' && !/[\0\p{Surrogate}]/u.test(value)
+/** Only as `decodeName` spells it, because two spellings of the same bytes would name the same file. */
+function isName(value: unknown): value is string {
+  return typeof value === 'string' && !value.includes('\0') && decodeName(encodeName(value)) === value
 }
 
 function isUpTo(value: unknown, largest: number): value is number {

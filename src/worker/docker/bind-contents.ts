@@ -7,6 +7,7 @@ import { lstat, open, opendir, readlink, realpath, stat } from 'node:fs/promises
 import { join, relative } from 'node:path'
 import { EMPTY_FOLDER } from '../../api/mounts/bind-sources.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
+import { decodeName, encodeName, fsPath } from '../../lib/files/byte-names.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 
@@ -104,7 +105,7 @@ export class BindContents {
     }
     // The watch of a folder also reports on its files.
     for (const entry of entries.filter(({ stats }, at) => at === 0 || stats.isDirectory()))
-      source.watchers.push(watch(entry.path, { persistent: false }, onEvent).on('error', onEvent))
+      source.watchers.push(watch(fsPath(entry.path), { persistent: false }, onEvent).on('error', onEvent))
     const digest = await digestOf(entries)
     const isSame = outlineOf(await list(path)) === outline && source.changedMs === changedMs
     if (isSame && this.#sources.get(path) === source) source.digest = digest
@@ -124,26 +125,26 @@ function withdraw(source: Source): void {
 
 /** The source itself, followed by its contents; empty if they exceed the limits. Links inside it are not followed. */
 async function entriesOf(source: string): Promise<readonly Entry[]> {
-  const paths = [await realpath(source)]
+  const paths = [decodeName(await realpath(source, 'buffer'))]
   const entries: Entry[] = []
   let bytes = 0
   for (const path of paths) {
-    const stats = await lstat(path, { bigint: true })
+    const stats = await lstat(fsPath(path), { bigint: true })
     if (stats.isFile()) bytes += Number(stats.size)
     if (bytes > MAX_COMPARED_BYTES) return []
     entries.push({ path, stats })
     if (!stats.isDirectory()) continue
-    for await (const { name } of await opendir(path))
-      if (paths.push(join(path, name)) > MAX_COMPARED_FILES + 1) return []
+    for await (const { name } of await opendir(fsPath(path), { encoding: 'latin1' }))
+      if (paths.push(join(path, decodeName(Buffer.from(name, 'latin1')))) > MAX_COMPARED_FILES + 1) return []
   }
   return entries.sort((a, b) => compareText(a.path, b.path))
 }
 
 async function emptyFolderOf(source: string): Promise<readonly Entry[]> {
-  const path = await realpath(source)
-  const stats = await lstat(path, { bigint: true })
+  const path = decodeName(await realpath(source, 'buffer'))
+  const stats = await lstat(fsPath(path), { bigint: true })
   if (!stats.isDirectory()) return []
-  for await (const _entry of await opendir(path)) return []
+  for await (const _entry of await opendir(fsPath(path))) return []
   return [{ path, stats }]
 }
 
@@ -164,16 +165,16 @@ async function digestOf(entries: readonly Entry[]): Promise<string> {
   for (const entry of entries) {
     const contents = await contentsOf(entry)
     const type = Number(entry.stats.mode) & constants.S_IFMT
-    hash.update(`${relative(root.path, entry.path)}\0${type}\0${contents.length}\0`).update(contents)
+    hash.update(encodeName(`${relative(root.path, entry.path)}\0${type}\0${contents.length}\0`)).update(contents)
   }
   return hash.digest('base64url')
 }
 
 async function contentsOf({ path, stats }: Entry): Promise<Buffer> {
-  if (stats.isSymbolicLink()) return readlink(path, 'buffer')
+  if (stats.isSymbolicLink()) return readlink(fsPath(path), 'buffer')
   if (!stats.isFile()) return Buffer.alloc(0)
   // A task may have put a link or a pipe in the file's place.
-  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
+  const file = await open(fsPath(path), constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(Number(stats.size)), 0, Number(stats.size), 0)
     return buffer.subarray(0, bytesRead)

@@ -8,6 +8,7 @@ import { promisify } from 'node:util'
 import { LIMITS } from '../../api/limits.ts'
 import type { PackEntry } from '../../api/stacks/file-pack.ts'
 import { unlessMissing } from '../../lib/errors.ts'
+import { fsPath } from '../../lib/files/byte-names.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 
 type RootIds = Pick<EngineSecurity, 'rootUid' | 'rootGid'>
@@ -34,7 +35,7 @@ export async function unpackFiles(
   await run('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', folder])
   const paths = packs.map((_, at) => join(folder, String(at)))
   for (const [at, entries] of packs.entries())
-    for (const entry of entries) await create(join(paths[at]!, entry.path), entry, root)
+    for (const entry of entries) await create(fsPath(join(paths[at]!, entry.path)), entry, root)
   return paths
 }
 
@@ -44,10 +45,10 @@ export async function dropUnpacked(folder: string): Promise<void> {
   if (own && own.dev !== (await stat(dirname(folder))).dev) await run('umount', ['--lazy', folder])
 }
 
-async function create(path: string, entry: PackEntry, { rootUid, rootGid }: RootIds): Promise<void> {
+async function create(path: string | Buffer, entry: PackEntry, { rootUid, rootGid }: RootIds): Promise<void> {
   if (entry.kind === 'folder') await mkdir(path)
   else if (entry.kind === 'file') await writeFile(path, entry.content, { flag: 'wx' })
-  else await symlink(entry.target, path)
+  else await symlink(fsPath(entry.target), path)
   await lchown(path, rootUid + entry.uid, rootGid + entry.gid)
   if (entry.kind !== 'link') await chmod(path, entry.mode)
 }

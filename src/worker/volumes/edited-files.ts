@@ -6,7 +6,9 @@ import { chmod, copyFile, lchown, lstat, mkdir, readdir, readlink, rm, symlink }
 import { dirname, join } from 'node:path'
 import type { ComparedFilesJson, CompareFilesRequest } from '../../api/volumes/json.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { decodeName, fsPath } from '../../lib/files/byte-names.ts'
 import { fileDigest } from '../../lib/files/file-digest.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { hasChangedSince, orIfAbsent } from './directories.ts'
 
@@ -33,8 +35,8 @@ export async function compareFiles(
 /** The files and links below `edits`, as relative paths. */
 export async function editedPaths(edits: string, below = ''): Promise<readonly string[]> {
   const paths: string[] = []
-  for (const entry of await readdir(join(edits, below), { withFileTypes: true })) {
-    const path = join(below, entry.name)
+  for (const entry of await readdir(fsPath(join(edits, below)), { encoding: 'buffer', withFileTypes: true })) {
+    const path = join(below, decodeName(entry.name))
     if (entry.isDirectory()) paths.push(...(await editedPaths(edits, path)))
     else if (entry.isFile() || entry.isSymbolicLink()) paths.push(path)
   }
@@ -49,8 +51,8 @@ export async function keepReplaced(directory: string, paths: readonly string[], 
   for (const path of paths) {
     await requireFits(directory, path)
     if (!(await entryIn(directory, path))) continue
-    await mkdir(dirname(join(kept, path)), { recursive: true })
-    await copyEntry(join(directory, path), join(kept, path))
+    await mkdir(fsPath(dirname(join(kept, path))), { recursive: true })
+    await copyEntry(fsPath(join(directory, path)), fsPath(join(kept, path)))
   }
 }
 
@@ -61,9 +63,9 @@ export async function keepReplaced(directory: string, paths: readonly string[], 
 export async function writeEdits(directory: string, paths: readonly string[], edits: string): Promise<void> {
   for (const path of paths) await requireFits(directory, path)
   for (const path of paths) {
-    const [from, to] = [join(edits, path), join(directory, path)]
+    const [from, to] = [fsPath(join(edits, path)), fsPath(join(directory, path))]
     const [edit, old] = [await lstat(from), await entryIn(directory, path)]
-    const { uid, gid } = old ?? (await madeFolder(dirname(to)))
+    const { uid, gid } = old ?? (await madeFolder(dirname(join(directory, path))))
     const isInPlace = old?.isFile() === true && edit.isFile()
     if (!isInPlace) await rm(to, { force: true })
     await copyEntry(from, to)
@@ -73,16 +75,16 @@ export async function writeEdits(directory: string, paths: readonly string[], ed
 }
 
 async function madeFolder(path: string): Promise<Stats> {
-  const found = await orIfAbsent(lstat(path), undefined)
+  const found = await orIfAbsent(lstat(fsPath(path)), undefined)
   if (found) return found
   const parent = await madeFolder(dirname(path))
-  await mkdir(path, { mode: parent.mode })
-  await lchown(path, parent.uid, parent.gid)
+  await mkdir(fsPath(path), { mode: parent.mode })
+  await lchown(fsPath(path), parent.uid, parent.gid)
   return parent
 }
 
-async function copyEntry(from: string, to: string): Promise<void> {
-  if ((await lstat(from)).isSymbolicLink()) await symlink(await readlink(from), to)
+async function copyEntry(from: string | Buffer, to: string | Buffer): Promise<void> {
+  if ((await lstat(from)).isSymbolicLink()) await symlink(await readlink(from, 'buffer'), to)
   else await copyFile(from, to, constants.COPYFILE_FICLONE)
 }
 
@@ -93,7 +95,7 @@ async function requireFits(directory: string, path: string): Promise<void> {
   if (last && (isWhole ? !isFileOrLink(last) : !last.isDirectory()))
     throw new CodedError(
       'CONFLICT',
-      `${path} cannot be written, because the volume has another kind of file there or above it: move that away with \`swarmctl exec\``,
+      `${printable(path)} cannot be written, because the volume has another kind of file there or above it: move that away with \`swarmctl exec\``,
     )
 }
 
@@ -109,7 +111,7 @@ async function statsAlong(directory: string, path: string): Promise<readonly Sta
   for (const part of path.split('/')) {
     if (['', '.', '..'].includes(part) || along.at(-1)?.isDirectory() === false) break
     place = join(place, part)
-    const stats = await orIfAbsent(lstat(place), undefined)
+    const stats = await orIfAbsent(lstat(fsPath(place)), undefined)
     if (!stats) break
     along.push(stats)
   }

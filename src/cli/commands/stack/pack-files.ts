@@ -1,11 +1,11 @@
 // Reads a mounted file or folder of a project into a pack (api/stacks/file-pack.ts).
 
-import { isUtf8 } from 'node:buffer'
-import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs'
+import { lstatSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { LIMITS } from '../../../api/limits.ts'
 import { encodePack, MODE_BITS, type PackEntry } from '../../../api/stacks/file-pack.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { fsPath, readLink, readNames, realPath } from '../../../lib/files/byte-names.ts'
 import { containerMode, isInFolder, slashed } from '../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -30,7 +30,7 @@ export function packFiles(root: string, source: string): Buffer {
   let contentBytes = 0
 
   function requireInside(top: string, path: string, target: string): void {
-    const bounds = isInFolder(root, source) ? realpathSync(root) : top
+    const bounds = isInFolder(root, source) ? realPath(root) : top
     if (!isInFolder(bounds, resolve(dirname(join(top, path)), target)))
       throw refusal(path, `it is a link to ${printable(target)}, outside the project; copy that into the project`)
   }
@@ -38,28 +38,25 @@ export function packFiles(root: string, source: string): Buffer {
   function add(top: string, path: string): void {
     if (entries.length === LIMITS.projectMountFiles) throw tooLarge(`${LIMITS.projectMountFiles} files and folders`)
     const file = join(top, path)
-    const stats = lstatSync(file)
+    const stats = lstatSync(fsPath(file))
     const place = { path, mode: containerMode(stats.mode & MODE_BITS), uid: stats.uid, gid: stats.gid }
     if (stats.isSymbolicLink()) {
-      const target = slashed(readlinkSync(file))
+      const target = slashed(readLink(file))
       requireInside(top, path, target)
       // Linux ignores the mode of a link, and macOS gives it another one.
       entries.push({ kind: 'link', ...place, mode: 0o777, target })
     } else if (stats.isFile()) {
       contentBytes += stats.size
       if (contentBytes > LIMITS.projectMountBytes) throw tooLarge(bytesSize(LIMITS.projectMountBytes))
-      entries.push({ kind: 'file', ...place, content: readFileSync(file) })
+      entries.push({ kind: 'file', ...place, content: readFileSync(fsPath(file)) })
     } else if (stats.isDirectory()) {
       entries.push({ kind: 'folder', ...place })
-      const names = readdirSync(file, { encoding: 'buffer' })
-      if (!names.every((name) => isUtf8(name)))
-        throw refusal(path, 'a file name in it is not valid UTF-8; rename that file')
-      for (const name of names.map(String).sort(compareText)) add(top, path === '' ? name : `${path}/${name}`)
+      for (const name of readNames(file).sort(compareText)) add(top, path === '' ? name : `${path}/${name}`)
     } else throw refusal(path, 'it is a socket, pipe or device; remove it, or share it through a volume')
   }
 
   try {
-    const top = realpathSync(source)
+    const top = realPath(source)
     requireInside(top, '', top)
     add(top, '')
   } catch (error) {

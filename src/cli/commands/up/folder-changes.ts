@@ -5,6 +5,7 @@ import { closeSync, openSync, readSync } from 'node:fs'
 import { LIMITS } from '../../../api/limits.ts'
 import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import type { ComparedFilesJson, CompareFilesRequest, VolumeJson } from '../../../api/volumes/json.ts'
+import { fsPath } from '../../../lib/files/byte-names.ts'
 import { fileDigest } from '../../../lib/files/file-digest.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
@@ -93,7 +94,7 @@ async function isSame(
 function isBinary(state: FolderState, file: FolderFile): boolean {
   const start = Buffer.alloc(SNIFFED_BYTES)
   try {
-    const opened = openSync(state.sourceOf(file), 'r')
+    const opened = openSync(fsPath(state.sourceOf(file)), 'r')
     const length = readSync(opened, start)
     closeSync(opened)
     return start.subarray(0, length).includes(0)

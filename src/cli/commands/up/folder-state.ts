@@ -1,13 +1,14 @@
 // Records the state of a project's data folder or data file, so that a later run can detect changes.
 
 import { createHash } from 'node:crypto'
-import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync, type Stats, statSync } from 'node:fs'
+import { lstatSync, readFileSync, readlinkSync, type Stats, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { VolumeSourceRequest } from '../../../api/volumes/json.ts'
+import { encodeName, fsPath, readNames, realPath } from '../../../lib/files/byte-names.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 
 export interface FolderFile {
-  /** in the volume, with slashes */
+  /** in the volume, with slashes; a name of byte-names.ts */
   readonly path: string
   readonly sizeBytes: number
   readonly modifiedMs: number
@@ -35,7 +36,7 @@ const IGNORED = new Set(['.git', '.gitkeep', '.gitignore'])
 
 export function readFolder(path: string, seenMs: number): FolderState {
   const stats = statSync(path)
-  const real = realpathSync(path)
+  const real = realPath(path)
   const files: FolderFile[] = []
   const isReadable = !stats.isDirectory() || collect(real, '', stats, files)
   if (!stats.isDirectory()) files.push(fileOf(basename(path), stats))
@@ -56,9 +57,9 @@ export function seenFolder({ path, id, digest, files, seenMs }: FolderState): Vo
 function collect(root: string, below: string, own: Stats, files: FolderFile[]): boolean {
   let isReadable = true
   try {
-    for (const name of readdirSync(`${root}/${below}`)) {
+    for (const name of readNames(`${root}/${below}`)) {
       const path = below + name
-      const stats = IGNORED.has(name) ? undefined : lstatSync(`${root}/${path}`, { throwIfNoEntry: false })
+      const stats = IGNORED.has(name) ? undefined : lstatSync(fsPath(`${root}/${path}`), { throwIfNoEntry: false })
       if (stats?.isDirectory()) isReadable = collect(root, `${path}/`, stats, files) && isReadable
       else if (stats?.isFile() || stats?.isSymbolicLink()) files.push(fileOf(path, stats))
     }
@@ -79,8 +80,9 @@ function contentsDigest(files: readonly FolderFile[], sourceOf: FolderState['sou
   const hash = createHash('sha256')
   try {
     for (const file of files) {
-      const contents = file.isLink ? readlinkSync(sourceOf(file), 'buffer') : readFileSync(sourceOf(file))
-      hash.update(`${file.path}\0${contents.length}\0`).update(contents)
+      const source = fsPath(sourceOf(file))
+      const contents = file.isLink ? readlinkSync(source, 'buffer') : readFileSync(source)
+      hash.update(encodeName(`${file.path}\0${contents.length}\0`)).update(contents)
     }
     return hash.digest('base64url')
   } catch {
@@ -90,5 +92,7 @@ function contentsDigest(files: readonly FolderFile[], sourceOf: FolderState['sou
 
 function outlineDigest(files: readonly FolderFile[]): string {
   const lines = files.map(({ path, sizeBytes, modifiedMs }) => `${path}\0${sizeBytes}\0${Math.floor(modifiedMs)}`)
-  return createHash('sha256').update(lines.join('\0')).digest('base64url')
+  return createHash('sha256')
+    .update(encodeName(lines.join('\0')))
+    .digest('base64url')
 }

@@ -1,5 +1,6 @@
 // Sends the edited files of a data folder to its volume, while the services keep running.
 
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import type { Context } from '../../command.ts'
@@ -7,12 +8,13 @@ import { CliError } from '../../line/cli-error.ts'
 import { naming } from '../stack/created-objects.ts'
 import { archiveOf, readBatch } from '../stack/watch/sync-batch.ts'
 import { volumePath } from '../volume/transfers.ts'
+import { requireNodesForNames } from './byte-name-nodes.ts'
 import type { FolderFile, FolderState } from './folder-state.ts'
 
 /** @throws {CliError} */
 export async function sendEdits(
   context: Context,
-  { ID, Name, Node }: VolumeJson,
+  { ID, Name, Node, NodeID }: VolumeJson,
   state: FolderState,
   edits: readonly FolderFile[],
   restarts: boolean,
@@ -21,8 +23,13 @@ export async function sendEdits(
   const batch = readBatch(copies, (text) => {
     throw new CliError(`${text}. Nothing was sent`)
   })
-  const request = { body: await archiveOf(batch, { uid: 0, gid: 0 }), lasts: 'long' } as const
-  const sending = (await context.client()).json<{ KeptAs: string }>('PUT', `${volumePath(ID)}/edits`, request)
+  const client = await context.client()
+  requireNodesForNames(
+    [await client.json<NodeJson>('GET', `/nodes/${NodeID}`)],
+    batch.written.flatMap(({ target, header }) => [target.slice(1), header.linkname]),
+  )
+  const request = { body: archiveOf(batch, { uid: 0, gid: 0 }), lasts: 'long' } as const
+  const sending = client.json<{ KeptAs: string }>('PUT', `${volumePath(ID)}/edits`, request)
   const { KeptAs } = await naming(`failed to send files to volume ${Name}`, sending)
   const kept = KeptAs && `; what they replace is kept in ${Node}/${KeptAs}`
   context.stdout.write(

@@ -2,9 +2,10 @@
 // atomic rename counts as one change, and a file that is created and deleted between two scans is not reported. The package Chokidar is not
 // used, because it stops watching a folder that replaces a file.
 
-import { type BigIntStats, existsSync, type FSWatcher, lstatSync, readdirSync, watch } from 'node:fs'
+import { type BigIntStats, existsSync, type FSWatcher, lstatSync, watch } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { decodeName, fsPath, readNames } from '../../../../lib/files/byte-names.ts'
 import { pathBelow } from '../../../../lib/files/local-path.ts'
 import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'
@@ -119,7 +120,7 @@ export class FileWatcher {
   #fingerprintOf(path: string): string | undefined {
     let stats: BigIntStats
     try {
-      stats = lstatSync(path, { bigint: true })
+      stats = lstatSync(fsPath(path), { bigint: true })
     } catch {
       return undefined
     }
@@ -138,9 +139,11 @@ export class FileWatcher {
     folder.watcher?.close()
     const names = new Set(folder.fingerprints.keys())
     try {
-      folder.watcher = watch(path, (_, name) => this.#notice(name === null ? path : join(path, name)))
+      folder.watcher = watch(fsPath(path), 'buffer', (_, name) =>
+        this.#notice(name === null ? path : join(path, decodeName(name))),
+      )
       folder.watcher.on('error', () => this.#notice(path))
-      for (const name of readdirSync(path)) names.add(name)
+      for (const name of readNames(path)) names.add(name)
     } catch (error) {
       const code = errorCode(error)
       if (code === 'ENOSPC' || code === 'EMFILE') {
@@ -173,5 +176,5 @@ export class FileWatcher {
 
 function existingAbove(path: string): string {
   const above = dirname(path)
-  return existsSync(above) || above === path ? above : existingAbove(above)
+  return existsSync(fsPath(above)) || above === path ? above : existingAbove(above)
 }

@@ -1,20 +1,11 @@
 // Reads changed paths as they are now, and packs them. A symbolic link is sent as a link, so nothing outside the watched folder is read.
 
-import {
-  closeSync,
-  constants,
-  lstatSync,
-  openSync,
-  readFileSync,
-  readlinkSync,
-  realpathSync,
-  type Stats,
-} from 'node:fs'
+import { closeSync, constants, lstatSync, openSync, readFileSync, type Stats } from 'node:fs'
 import { dirname, posix } from 'node:path'
-import { buffer } from 'node:stream/consumers'
-import { type Headers, pack } from 'tar-stream'
 import { LIMITS } from '../../../../api/limits.ts'
+import { END_OF_ARCHIVE, encodeHeader, paddingAfter } from '../../../../lib/encoding/tar-header.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
+import { fsPath, readLink, realPath } from '../../../../lib/files/byte-names.ts'
 import { containerMode, slashed } from '../../../../lib/files/local-path.ts'
 import { bytesSize } from '../../../../lib/go-text/units.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
@@ -24,7 +15,15 @@ import type { Copy } from './watch-rule.ts'
 export interface SyncBatch {
   /** paths in the container */
   readonly deleted: readonly string[]
-  readonly written: readonly { readonly target: string; readonly header: Partial<Headers>; readonly data?: Buffer }[]
+  readonly written: readonly { readonly target: string; readonly header: Header; readonly data?: Buffer }[]
+}
+
+interface Header {
+  readonly type: 'file' | 'directory' | 'symlink'
+  readonly linkname: string
+  readonly mode: number
+  /** in seconds */
+  readonly mtime: number
 }
 
 type Paths = Pick<Copy, 'source' | 'target'>
@@ -33,10 +32,6 @@ export interface Owner {
   readonly uid: number
   readonly gid: number
 }
-
-/** tar-stream garbles larger numbers in a plain header. */
-const LARGEST_ID = 0o777777
-const LATEST_SECONDS = 2 ** 31 - 1
 
 /** @throws {CliError} */
 export function requireSyncSize(copies: readonly Paths[]): void {
@@ -55,13 +50,13 @@ export function readBatch(copies: readonly Paths[], warn: (text: string) => void
   const written: SyncBatch['written'][number][] = []
   for (const { source, target } of reachable.toSorted((a, b) => compareText(a.target, b.target))) {
     try {
-      const stats = lstatSync(source)
-      const header = { mode: containerMode(stats.mode & 0o777), mtime: stats.mtime }
+      const stats = lstatSync(fsPath(source))
+      const header = { mode: containerMode(stats.mode & 0o777), mtime: Math.floor(stats.mtimeMs / 1000), linkname: '' }
       if (stats.isDirectory()) written.push({ target, header: { ...header, type: 'directory' } })
       if (stats.isSymbolicLink()) {
-        written.push({ target, header: { ...header, type: 'symlink', linkname: slashed(readlinkSync(source)) } })
+        written.push({ target, header: { ...header, type: 'symlink', linkname: slashed(readLink(source)) } })
       }
-      if (stats.isFile()) written.push({ target, header, data: readWithoutLink(source) })
+      if (stats.isFile()) written.push({ target, header: { ...header, type: 'file' }, data: readWithoutLink(source) })
     } catch (error) {
       const code = errorCode(error)
       if (code === 'ENOENT' || code === 'ENOTDIR') deleted.push(target)
@@ -73,22 +68,18 @@ export function readBatch(copies: readonly Paths[], warn: (text: string) => void
 }
 
 /** Packs the written paths into a tar archive, with names relative to the container's root. */
-export function archiveOf({ written }: SyncBatch, owner: Owner): Promise<Buffer> {
-  const archive = pack()
-  const whole = buffer(archive)
-  for (const { target, header, data } of written) {
-    const seconds = Math.floor((header.mtime?.getTime() ?? 0) / 1000)
-    const fits = Math.max(owner.uid, owner.gid) <= LARGEST_ID && seconds >= 0 && seconds <= LATEST_SECONDS
-    const numbers = fits ? owner : { mtime: new Date(0), pax: { ...owner, mtime: seconds } }
-    archive.entry({ ...header, ...numbers, name: target.slice(1) }, data)
-  }
-  archive.finalize()
-  return whole
+export function archiveOf({ written }: SyncBatch, owner: Owner): Buffer {
+  const entries = written.flatMap(({ target, header, data = Buffer.alloc(0) }) => [
+    encodeHeader({ ...header, ...owner, name: target.slice(1), size: data.length }),
+    data,
+    paddingAfter(data.length),
+  ])
+  return Buffer.concat([...entries, END_OF_ARCHIVE])
 }
 
 function statsOf(path: string): Stats | undefined {
   try {
-    return lstatSync(path)
+    return lstatSync(fsPath(path))
   } catch {
     return undefined
   }
@@ -103,14 +94,14 @@ function isBehindLink(path: string): boolean {
   const stats = statsOf(above)
   if (!stats) return above !== path && isBehindLink(above)
   try {
-    return !stats.isDirectory() || realpathSync.native(above) !== above
+    return !stats.isDirectory() || realPath(above) !== above
   } catch {
     return false
   }
 }
 
 function readWithoutLink(path: string): Buffer {
-  const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
+  const file = openSync(fsPath(path), constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
   try {
     return readFileSync(file)
   } finally {

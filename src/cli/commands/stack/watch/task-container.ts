@@ -3,6 +3,7 @@
 import { addAbortSignal } from 'node:stream'
 import { LIMITS } from '../../../../api/limits.ts'
 import { readTar } from '../../../../lib/encoding/read-tar.ts'
+import { encodeName, isUtf8Name } from '../../../../lib/files/byte-names.ts'
 import { readStreamStart } from '../../../../lib/files/read-file.ts'
 import type { WatchExec } from '../../../compose/load-watch.ts'
 import { type ApiClient, type ExecState, orUndefined } from '../../../docker/client.ts'
@@ -45,12 +46,12 @@ export class TaskContainer {
     const { client, isAdmin } = this.#access
     if (batch.written.length === 0) return
     if (!isAdmin) {
-      const problem = await this.#tool(['tar', '-x', '-f', '-', '-C', '/'], await archiveOf(batch, ROOT))
+      const problem = await this.#tool(['tar', '-x', '-f', '-', '-C', '/'], archiveOf(batch, ROOT))
       if (problem !== undefined) throw new CliError(`${problem} (only an admin's sync works without tar)`)
       return
     }
     this.#owner ??= await this.#findOwner()
-    const body = await archiveOf(batch, this.#owner)
+    const body = archiveOf(batch, this.#owner)
     await client.text('PUT', `${this.#path}/archive`, { ...this.#request, query: { path: '/' }, body, lasts: 'long' })
   }
 
@@ -61,7 +62,7 @@ export class TaskContainer {
    */
   async delete(paths: readonly string[]): Promise<string | undefined> {
     for (let at = 0; at < paths.length; at += PATHS_AT_ONCE) {
-      const problem = await this.#tool(['rm', '-rf', ...paths.slice(at, at + PATHS_AT_ONCE)])
+      const problem = await this.#tool(removal(paths.slice(at, at + PATHS_AT_ONCE)))
       if (problem !== undefined) return problem
     }
     return undefined
@@ -132,6 +133,17 @@ export async function containerOwner(user: string, read: (path: string) => Promi
   const account = isId(name) && group !== '' ? undefined : await rowOf('/etc/passwd', name)
   const gid = group === '' ? account?.[3] : isId(group) ? group : (await rowOf('/etc/group', group))?.[2]
   return { uid: Number(isId(name) ? name : account?.[2]) || 0, gid: Number(gid) || 0 }
+}
+
+/** The engine takes a command in JSON, which has only UTF-8. So a shell spells other names from escapes; the slash guards a final newline. */
+export function removal(paths: readonly string[]): readonly string[] {
+  if (paths.every(isUtf8Name)) return ['rm', '-rf', ...paths]
+  const escaped = (path: string): string =>
+    encodeName(path)
+      .toString('latin1')
+      .replace(/[^\w./-]/g, (byte) => `\\${byte.charCodeAt(0).toString(8).padStart(3, '0')}`)
+  const script = `for one; do path=$(printf "$one/") && rm -rf "\${path%/}" || exit; done`
+  return ['sh', '-c', script, 'sh', ...paths.map(escaped)]
 }
 
 function isId(text: string): boolean {
