@@ -1,7 +1,7 @@
 /**
  * `make bench`: compares the cluster with the engine's own Swarm mode in one run on equal hosts: two labs of 3 managers and 2 workers
  * each on this machine, measured in turns. Options (make bench ARGS="…"):
- *   --only NAME   standing, idle, command, daily, writes (cold: only its first part), secrets,
+ *   --only NAME   standing, idle, command, daily, cp, writes (cold: only its first part), secrets,
  *                 deploy (hundred: only its rows for 100 tasks), update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
  *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
@@ -26,6 +26,7 @@ import { Lab } from '../lab/lab.ts'
 import { trustRegistry } from '../test/e2e/support/registry.ts'
 import { backups } from './commands/backups.ts'
 import { command } from './commands/command.ts'
+import { cp } from './commands/cp.ts'
 import { daily } from './commands/daily.ts'
 import { dump } from './commands/dump.ts'
 import { project } from './commands/project.ts'
@@ -73,7 +74,7 @@ import { update } from './tasks/update.ts'
  * daemons have done anything.
  */
 const MEASURES: readonly Measure[] = [
-  ...[standing, idle, command, daily, coldWrites, writes, secrets, deploy, hundred],
+  ...[standing, idle, command, daily, cp, coldWrites, writes, secrets, deploy, hundred],
   ...[update, stopping, newImage, lostRequests, oneReplica, movedLabel, failover, loss, power, boot],
   ...[overlay, encryption, dump, start, resume, spreading, tables, dns, routes, sites, placement, scale],
   ...[endurance, stack, project, up, cause, churn, backups, silence, dead, bootSystemd],

@@ -2,22 +2,20 @@
  * Measures the commands that scripts and cron jobs call, beside Docker Compose on the same server. Both get the same file, with default
  * settings, and the same words. swarmctl runs as the packages install it. A time counts only if the command has had its result.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { must } from '../../lab/run.ts'
-import { COMPOSE_PROGRAM, WITHOUT_COMPOSE } from '../../test/e2e/support/compose-installation.ts'
 import { BenchCluster, pause, until } from '../support/bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from '../support/measure.ts'
 import { inNewLab } from '../support/new-lab.ts'
 import { type TimedRun, timedRun } from '../support/usage.ts'
 import { engineCall } from '../tasks/bare.ts'
-import { installedCommand } from './installed-command.ts'
+import { argvOf, COMPOSE, type Tool, toolsOf } from './compose-tools.ts'
 
-const COMPOSE = 'Compose'
 const LABEL = 'bench.project'
 const READY = 'ready to serve'
 /** What the daemons still do after a command must not fall into the time of the next one. */
@@ -34,13 +32,6 @@ const SERVICES = {
   db: { ...SERVER, volumes: ['data:/data'] },
 }
 const NAMES = Object.keys(SERVICES)
-
-interface Tool {
-  readonly title: string
-  readonly argv: readonly string[]
-  readonly project: string
-  readonly env: NodeJS.ProcessEnv
-}
 
 interface Container {
   readonly Id: string
@@ -63,7 +54,6 @@ interface Command {
   readonly isOneOff?: boolean
 }
 
-const argvOf = ({ argv }: Tool, words: string): readonly string[] => [...argv, ...words.split(' ')]
 const idsOf = (containers: readonly Container[]): readonly string[] => containers.map(({ Id }) => Id).toSorted()
 const hasWeb = (containers: readonly Container[]): boolean => containers.some(({ Names }) => /web/.test(Names.join()))
 
@@ -101,27 +91,11 @@ async function measureOnce(host: LabHost, tool: Tool, { words, hasWorked, isOneO
   return result
 }
 
-async function toolsOf(cluster: BenchCluster, host: LabHost, folder: string): Promise<readonly Tool[]> {
-  if (!COMPOSE_PROGRAM) throw new Error(String(WITHOUT_COMPOSE))
-  const ours = { ...host.clientEnv('swarmd'), HOME: folder, PORT: '8001' }
-  const theirs = { ...host.clientEnv('engine'), HOME: folder, PORT: '8002' }
-  const tool = (title: string, program: readonly string[], project: string, env: NodeJS.ProcessEnv): Tool => {
-    const file = join(folder, project, 'compose.yaml')
-    mkdirSync(join(folder, project))
-    writeFileSync(file, JSON.stringify({ services: SERVICES, volumes: { data: {} } }))
-    return { title, argv: [...program, '-f', file], project, env: { ...env, PROJECT: project } }
-  }
-  return [
-    tool(cluster.title, [await installedCommand(folder, ours), 'compose'], 'ours', ours),
-    tool(COMPOSE, [COMPOSE_PROGRAM], 'theirs', theirs),
-  ]
-}
-
 async function compare(bench: Bench, lab: Lab, folder: string): Promise<readonly Figure[]> {
   await lab.loadImages()
   const cluster = await BenchCluster.form(lab, 'swarmd')
   const host = await cluster.leader()
-  const tools = await toolsOf(cluster, host, folder)
+  const tools = await toolsOf(cluster, host, folder, { services: SERVICES, volumes: { data: {} } })
   for (const tool of tools) {
     await must(argvOf(tool, 'up -d --wait'), { env: tool.env })
     // Daily commands find their caches filled.
