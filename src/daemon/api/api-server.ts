@@ -148,7 +148,13 @@ export class ApiServer {
     const engines = new ClusterEngines(options.cluster, options.clock)
     this.#brokenExecs = new BrokenExecs(options.execFolder)
     this.#ownTasks = new OwnTasks(engines, options.clock)
-    this.#clusterView = new ClusterView({ ...options, engines, events: this.#events, ownSocket: () => this.#ownSocket })
+    this.#clusterView = new ClusterView({
+      ...options,
+      engines,
+      ownEngine: this.#engine,
+      events: this.#events,
+      ownSocket: () => this.#ownSocket,
+    })
     this.#listeners = new Listeners(
       (socket, address, identity) => {
         const from = address.kind === 'unix' ? address.path : (socket.remoteAddress ?? '')

@@ -29,5 +29,8 @@ export class BufferCollector {
 /** Returns V8's function `gc`. It is taken from a new context, because `--expose-gc` has no effect on contexts that already exist. */
 function exposedCollector(): Collect {
   setFlagsFromString('--expose-gc')
-  return runInNewContext('gc') as Collect
+  const collect = runInNewContext('gc') as Collect
+  // The installed swarmctl saves its compiled code at its exit, and V8 refuses code that was saved under other flags.
+  setFlagsFromString('--no-expose-gc')
+  return collect
 }

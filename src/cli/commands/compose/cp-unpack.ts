@@ -21,6 +21,7 @@ import { type ArchivedFile, tarFiles } from '../../../lib/encoding/tar-files.ts'
 import type { TarHeader } from '../../../lib/encoding/tar-header.ts'
 import { fsPath } from '../../../lib/files/byte-names.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+import { BufferCollector } from '../../../lib/process/buffer-collector.ts'
 import { SystemRandom } from '../../../lib/random.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Landing } from './cp-paths.ts'
@@ -123,8 +124,12 @@ async function replace(
 /** The calls are synchronous, because a trip through Node's threads takes longer than a write to the kernel's cache. */
 async function write(path: string | Buffer, { header, body }: ArchivedFile): Promise<void> {
   const file = openSync(path, 'wx', 0o600)
+  const garbage = new BufferCollector()
   try {
-    for await (const chunk of body) for (let at = 0; at < chunk.length; ) at += writeSync(file, chunk, at)
+    for await (const chunk of body) {
+      for (let at = 0; at < chunk.length; ) at += writeSync(file, chunk, at)
+      garbage.count(chunk.length)
+    }
     fchmodSync(file, header.mode & FILE_BITS)
     futimesSync(file, timeOf(header), timeOf(header))
   } finally {

@@ -2,8 +2,9 @@
 // streamed. Requests that take over their connection are in pass-raw.ts.
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import type { Readable } from 'node:stream'
+import type { Readable, Writable } from 'node:stream'
 import { LOGIN_HEADER, paddedLogin } from '../../../api/images/registry-login.ts'
+import { BufferCollector } from '../../../lib/process/buffer-collector.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { readBody } from '../http/call.ts'
 import { endToEndHeaders } from '../http/passed-headers.ts'
@@ -85,15 +86,22 @@ export async function relay(
       // Streams such as /events may send nothing for a long time, but the client must see at once that they are open.
       response.flushHeaders()
       incoming.on('error', () => response.destroy())
-      incoming.pipe(response)
+      pipeBulk(incoming, response)
     })
     response.on('close', () => {
       outgoing.destroy()
       resolve()
     })
     if (Buffer.isBuffer(body)) outgoing.end(body)
-    else body.pipe(outgoing)
+    else pipeBulk(body, outgoing)
   })
+}
+
+/** A body may be a file of many gigabytes. */
+function pipeBulk(from: Readable, to: Writable): void {
+  const garbage = new BufferCollector()
+  from.pipe(to)
+  from.on('data', (chunk: Buffer) => garbage.count(chunk.length))
 }
 
 /**

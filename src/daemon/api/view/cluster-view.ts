@@ -57,6 +57,8 @@ interface Place {
 
 export interface ClusterViewOptions {
   readonly engines: ClusterEngines
+  /** this machine's Docker Engine */
+  readonly ownEngine: Engine
   readonly events: EventHub
   readonly clock: Clock
   /** the socket that shows only this machine's objects; error texts tell users to connect to it */
@@ -122,6 +124,9 @@ export class ClusterView {
       return sendAnswer({ response }, answer)
     }
     request.url = url
+    // This node's API would only pass an archive on, and a second pass through it doubles the work for each byte.
+    if (place?.nodeId === state.nodeId && ONE_CONTAINER.exec(target.path)?.[2] === 'archive')
+      return await passThrough(this.#options.ownEngine, request, response)
     Object.assign(request.headers, callerHeader(authorized.caller))
     await passThrough(engine, request, response)
   }
