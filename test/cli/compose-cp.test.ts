@@ -74,6 +74,10 @@ t.test('a transfer that breaks leaves the former file', async (t) => {
   t.strictSame([readdirSync(target), readFileSync(join(target, 'data'), 'utf8')], [['data'], 'yesterday'])
 })
 
+t.test('an archive without the file fails', async (t) => {
+  await t.rejects(site(t).copy([]), /has sent no file/)
+})
+
 t.test('a container that has ended takes files only into a volume, and only while that is on its node', async (t) => {
   const Mounts = [{ Source: 'rows', Target: '/data/' }, { Target: '/data/cache' }]
   const ended = { name: 'db.1', task: { NodeID: 'a', Spec: { ContainerSpec: { Mounts } } } as unknown as TaskJson }

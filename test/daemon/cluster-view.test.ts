@@ -147,6 +147,17 @@ t.test('a listing contains all nodes and names the silent ones; a name on two no
   )
 })
 
+t.test(
+  'an archive of this node’s container comes from its engine, without a second pass through the API',
+  async (t) => {
+    const { here, asked, seen } = await twoMachines(t)
+    const status = statusOf('running', { container: { ContainerID: HEX } })
+    here.cluster.apply([{ kind: 'create', object: aTask('one', 'web', { nodeId: NODE_ID, status }) }])
+    here.engine.answers.set(`/containers/${HEX}/archive`, { mine: true })
+    t.same([(await seen(`/containers/${HEX}/archive?path=/`)).json, asked], [{ mine: true }, []])
+  },
+)
+
 t.test('images, volumes, disk use and counts include all nodes, and each object has its node', async (t) => {
   const { here, there, seen } = await twoMachines(t)
   const image = (Id: string, Created: number) => ({ Id, Created, RepoTags: ['shop:7'], Labels: null })

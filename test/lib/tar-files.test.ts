@@ -1,16 +1,25 @@
 // The machine's own tar is the judge of both directions.
 
 import { execFileSync } from 'node:child_process'
-import { symlinkSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { tarFiles } from '../../src/lib/encoding/tar-files.ts'
 import { decodeExtension, END_OF_ARCHIVE, encodeHeader, paddingAfter } from '../../src/lib/encoding/tar-header.ts'
 import { fsPath, readLink } from '../../src/lib/files/byte-names.ts'
 
 const FILE = { name: 'a', type: 'file', linkname: '', mode: 0o640, uid: 0, gid: 0, size: 0, mtime: 1 } as const
 const LONG = `${'x'.repeat(120)}\udcfc`
+
+/** tap cannot remove names that are not UTF-8 from its own folders. */
+function newFolder(test: Test): string {
+  const folder = mkdtempSync(join(tmpdir(), 'tar-files-'))
+  test.teardown(() => rmSync(folder, { recursive: true }))
+  return folder
+}
 
 async function read(archive: Buffer, chunkBytes = 7) {
   const chunks = Array.from({ length: Math.ceil(archive.length / chunkBytes) }, (_, at) =>
@@ -24,7 +33,7 @@ async function read(archive: Buffer, chunkBytes = 7) {
 
 for (const format of ['gnu', 'posix'])
   t.test(`long names, large ids and early times are read from the format ${format}`, async (t) => {
-    const folder = t.testdir()
+    const folder = newFolder(t)
     writeFileSync(fsPath(`${folder}/${LONG}`), 'text')
     symlinkSync(fsPath(LONG), fsPath(`${folder}/y\udcf6`))
     const flags = [`--format=${format}`, '--sort=name', '--owner=3000000', '--mtime=@-5']
@@ -36,7 +45,7 @@ for (const format of ['gnu', 'posix'])
   })
 
 t.test('tar reads the headers that are written', async (t) => {
-  const folder = t.testdir()
+  const folder = newFolder(t)
   const link = encodeHeader({ ...FILE, type: 'symlink', name: `${LONG}\udcf6`, linkname: LONG })
   execFileSync('tar', ['-x', '-C', folder], { input: Buffer.concat([link, END_OF_ARCHIVE]) })
   t.equal(readLink(`${folder}/${LONG}\udcf6`), LONG)

@@ -1,6 +1,6 @@
 // Which bind sources get a digest, on a real file system.
 
-import { mkdirSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
@@ -34,6 +34,20 @@ t.test('equal contents have one digest, and large ones have none', async (t) => 
   t.equal(new Set([digest, await of('edited'), await of('renamed'), await of('site/a.conf'), '']).size, 5)
   t.ok(await of('escape'), 'a link inside is not followed')
   t.same([await of('empty'), await of('large'), await of('many'), await of('gone')], [EMPTY_FOLDER, '', '', ''])
+})
+
+t.test('names that are not UTF-8 count by their bytes', async (t) => {
+  const dir = t.testdir({ one: {}, copy: {}, other: {} })
+  const files = ['one/\xfc', 'copy/\xfc', 'other/\xf6'].map((name) =>
+    Buffer.concat([Buffer.from(`${dir}/`), Buffer.from(name, 'latin1')]),
+  )
+  for (const file of files) writeFileSync(file, 'a')
+  const contents = new BindContents(new VirtualClock(), () => {})
+  const paths = ['one', 'copy', 'other'].map((name) => join(dir, name))
+  const [one, copy, other] = Object.values(await contents.digestsOf(paths))
+  await contents.digestsOf([])
+  for (const file of files) rmSync(file)
+  t.same([one === copy, one === other], [true, false])
 })
 
 t.test('a large folder has an identity, which its copy does not have', async (t) => {

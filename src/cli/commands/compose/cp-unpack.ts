@@ -51,9 +51,11 @@ export async function unpack(
   // No entry replaces a folder, so one that the archive has brought needs no second look.
   const isFolder = (path: string): boolean =>
     folders.has(path) || lstatSync(fsPath(path), { throwIfNoEntry: false })?.isDirectory() === true
-  const placeOf = (name: string): string => safePlace(name, root, landing, isFolder)
+  let top: string | undefined
+  const placeOf = (name: string): string => safePlace(name, top ?? root, landing, isFolder)
   for await (const entry of tarFiles(archive)) {
     const { name, type } = entry.header
+    top ??= topName(root, entry.header)
     const path = placeOf(name)
     if (path === landing.folder && type === 'directory') continue
     const there = lstatSync(fsPath(path), { throwIfNoEntry: false })
@@ -70,11 +72,19 @@ export async function unpack(
     }
     reports.placed(type)
   }
+  if (top === undefined && root !== '')
+    throw new CliError(`the engine has sent no file: if the name ${quote(root)} is not UTF-8, copy its folder`)
   // A folder may be read-only, and each new entry changes its time.
   for (const [path, header] of [...folders].reverse()) {
     chmodSync(fsPath(path), header.mode & 0o7777)
     utimesSync(fsPath(path), timeOf(header), timeOf(header))
   }
+}
+
+/** Older engines pass the source's own name through JSON. They then misspell a folder that is not UTF-8, and do not find such a file. */
+function topName(root: string, first: TarHeader): string {
+  const garbled = Buffer.from(root).toString()
+  return first.type === 'directory' && first.name === `${garbled}/` ? garbled : root
 }
 
 function safePlace(

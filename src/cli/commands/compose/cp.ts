@@ -1,18 +1,17 @@
 // `swarmctl compose cp`.
 
 import { accessSync, constants, lstatSync, statSync } from 'node:fs'
-import type { IncomingHttpHeaders } from 'node:http'
 import { dirname, posix, resolve } from 'node:path'
 import { addAbortSignal, PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
-import { encodeName, fsPath, realPath } from '../../../lib/files/byte-names.ts'
+import { fsPath, realPath } from '../../../lib/files/byte-names.ts'
 import { slashed } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
-import { type ApiClient, DaemonError, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
@@ -21,19 +20,12 @@ import { clusterVolumes } from '../up/deployed-project.ts'
 import { atContainer, type ProjectContainer, projectContainers } from './containers.ts'
 import { requireCurrentData, requireLastingPath } from './cp-ended.ts'
 import { untilInterrupted } from './cp-interruption.ts'
-import { lossNotice, possibleLinks } from './cp-mounts.ts'
+import { lossNotice } from './cp-mounts.ts'
 import { exactOperand } from './cp-operand.ts'
 import { packPath } from './cp-pack.ts'
 import { type CopySource, entryName, type Landing, landingOf, namesFolder, splitOperand } from './cp-paths.ts'
+import { archiveUrl, statIn, statOf, targetOf, withoutLinks } from './cp-stat.ts'
 import { unpack } from './cp-unpack.ts'
-
-/** What the engine says about a path in a container. */
-interface PathStat {
-  readonly isFolder: boolean
-  readonly isSpecial: boolean
-  /** absolute, with all further links resolved; empty if the path is no symbolic link */
-  readonly linkTarget: string
-}
 
 interface Target extends Landing {
   readonly container: ProjectContainer
@@ -43,8 +35,6 @@ interface Target extends Landing {
 
 /** The operand for a tar archive on standard input or output. */
 const STREAM = '-'
-/** Bits of Go's file modes. */
-const [FOLDER_BIT, DEVICE_BIT] = [1 << 31, 1 << 26]
 
 export async function cp(
   context: Context,
@@ -91,19 +81,24 @@ async function copyOut(
 ): Promise<void> {
   const client = await context.client()
   const local = destination === STREAM ? undefined : localDestination(destination)
-  await atContainer(container, async () => {
+  const { path, archive } = await atContainer(container, async () => {
     if (!container.isRunning) requireCurrentData(container, await clusterVolumes(client))
     const link = flags.on('follow-link') ? await statIn(client, container, source) : undefined
     const path = (await targetOf(client, container, source, link)) ?? source
-    const archive = await client.stream('GET', archiveUrl(container, path), { headers: CLUSTER_VIEW, lasts: 'long' })
-    try {
-      if (!local) return await printArchive(context, archive)
-      const found = { name: entryName(source), isFolder: statOf(archive.headers).isFolder }
-      await saveArchive(context, archive, entryName(path), landingOf(found, local.path, local.kind))
-    } finally {
-      archive.destroy()
-    }
+    const request = { headers: CLUSTER_VIEW, lasts: 'long' } as const
+    return { path, archive: await client.stream('GET', archiveUrl(container, path), request) }
   })
+  try {
+    if (!local) return await atContainer(container, () => printArchive(context, archive))
+    const found = { name: entryName(source), isFolder: statOf(archive.headers).isFolder }
+    await untilInterrupted(context, (signal) =>
+      atContainer(container, () =>
+        saveArchive(context, archive, entryName(path), landingOf(found, local.path, local.kind), signal),
+      ),
+    )
+  } finally {
+    archive.destroy()
+  }
 }
 
 /** Signals keep their usual effect, because no handler would run while a write to a full pipe blocks. */
@@ -114,24 +109,28 @@ async function printArchive(context: Context, archive: Readable): Promise<void> 
   })
 }
 
-async function saveArchive(context: Context, archive: Readable, root: string, landing: Landing): Promise<void> {
+async function saveArchive(
+  context: Context,
+  archive: Readable,
+  root: string,
+  landing: Landing,
+  signal: AbortSignal,
+): Promise<void> {
   const counts = { folders: 0, files: 0 }
   const path = quote(posix.join(landing.folder, landing.name))
-  await untilInterrupted(context, async (signal) => {
-    try {
-      await unpack(addAbortSignal(signal, archive), root, landing, {
-        warn: (text) => void context.stderr.write(`${text}\n`),
-        placed: (type) => void counts[type === 'directory' ? 'folders' : 'files']++,
-      })
-    } catch (error) {
-      throw cutShort(
-        signal.aborted ? signal.reason : error,
-        counts.folders + counts.files === 0
-          ? `Nothing was copied to ${path}.`
-          : `The copy in ${path} is incomplete: it has got ${countText(counts.files, 'whole file')}, and the others are missing or as they were.`,
-      )
-    }
-  })
+  try {
+    await unpack(addAbortSignal(signal, archive), root, landing, {
+      warn: (text) => void context.stderr.write(`${text}\n`),
+      placed: (type) => void counts[type === 'directory' ? 'folders' : 'files']++,
+    })
+  } catch (error) {
+    throw cutShort(
+      signal.aborted ? signal.reason : error,
+      counts.folders + counts.files === 0
+        ? `Nothing was copied to ${path}.`
+        : `The copy in ${path} is incomplete: it has got ${countText(counts.files, 'whole file')}, and the others are missing or as they were.`,
+    )
+  }
 }
 
 /** Checks every container before the first one is changed. */
@@ -186,15 +185,6 @@ async function targetIn(
   return { ...landing, container, path }
 }
 
-/** Resolves the links above the path, as far as they decide whether it lies in a volume. */
-async function withoutLinks(client: ApiClient, container: ProjectContainer, path: string): Promise<string> {
-  for (const folder of possibleLinks(container.task, path)) {
-    const target = (await statIn(client, container, folder))?.linkTarget
-    if (target) return posix.join(target, posix.relative(folder, path))
-  }
-  return path
-}
-
 async function upload(
   client: ApiClient,
   { container, folder, path }: Target,
@@ -228,45 +218,10 @@ function inContainer(path: string): string {
   return path.startsWith('/') ? path : `/${path}`
 }
 
-/** Undefined if the engine refuses. That answer has no text, so the request that follows has to give the reason. */
-async function statIn(client: ApiClient, container: ProjectContainer, path: string): Promise<PathStat | undefined> {
-  const answer = await client
-    .answer('HEAD', archiveUrl(container, path), { headers: CLUSTER_VIEW })
-    .catch(ignoreDaemonError)
-  return answer && statOf(answer.headers)
-}
-
-/** Where the link leads; undefined if it is none. @throws {CliError} */
-async function targetOf(
-  client: ApiClient,
-  container: ProjectContainer,
-  path: string,
-  stat: PathStat | undefined,
-): Promise<string | undefined> {
-  const target = stat?.linkTarget || undefined
-  // The engine answers in JSON, with U+FFFD for each byte that is not UTF-8.
-  if (!target?.includes('\ufffd') || (await statIn(client, container, target))) return target
-  throw new CliError(`${quote(path)} is a link to a name that is not UTF-8: give that name itself`)
-}
-
-/** URLSearchParams can encode only UTF-8. */
-function archiveUrl(container: ProjectContainer, path: string, more = ''): string {
-  const escaped = encodeName(path)
-    .toString('latin1')
-    .replace(/[^\w./-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
-  return `${container.path}/archive?path=${escaped}${more}`
-}
-
 /** The reason of a failure in the midst of a copy, and what that has left. */
 function cutShort(error: unknown, left: string): CliError {
   const reason = errorCode(error) === 'ECONNRESET' ? 'the connection was lost' : errorMessage(error)
   return new CliError(`${error instanceof CliError ? reason : printable(reason)}\n${left}`)
-}
-
-function statOf(headers: IncomingHttpHeaders): PathStat {
-  const text = Buffer.from(String(headers['x-docker-container-path-stat']), 'base64').toString()
-  const { mode, linkTarget } = JSON.parse(text) as { readonly mode: number; readonly linkTarget: string }
-  return { isFolder: (mode & FOLDER_BIT) !== 0, isSpecial: (mode & DEVICE_BIT) !== 0, linkTarget }
 }
 
 /** The absolute path with slashes, which keeps an ending of `/` or `/.`. */
