@@ -1,7 +1,7 @@
 // Finds the data that a project's new volumes may have been meant to hold: where Compose had the mount, and what the same service had
 // under another project name. The user may want a fresh start, so `up` goes on, and says so in its last lines.
 
-import { existsSync, realpathSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path/posix'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import {
@@ -14,6 +14,7 @@ import {
 } from '../../../api/projects/left-data.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
+import { realPath } from '../../../lib/files/byte-names.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -153,7 +154,7 @@ function composePlaces(
  */
 function hasDataOf(mounted: MountedPath, source: string, isInUse: boolean): boolean {
   if (!hasContents(mounted) || !existsSync(source)) return false
-  if (realpathSync(source) === realpathSync(mounted.path)) return true
+  if (realPath(source) === realPath(mounted.path)) return true
   if (isInUse) return false
   const original = readFolder(source, 0)
   return original.isReadable && original.digest === readFolder(mounted.path, 0).digest

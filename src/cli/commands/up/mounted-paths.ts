@@ -1,12 +1,13 @@
 // Lists the paths that a project mounts, and finds out what each counts as: from the user's choice, from what it is in the cluster
 // already, and else from the rules in mount-kind.ts.
 
-import { existsSync, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, posix, relative, resolve } from 'node:path'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { fileVolume, folderVolume } from '../../../api/volumes/project-names.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
+import { realPath } from '../../../lib/files/byte-names.ts'
 import { IS_WINDOWS, isInFolder, pathBelow, resolveSource, slashed } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -197,10 +198,10 @@ function checkSource(
       deployed.kindAt(service, target) === 'files'
     if (chosen === undefined ? uses.some(isNeeded) : chosen === 'files')
       throw new ComposeError(at, `${name} does not exist: create it, or remove its mount`)
-  } else if (existsSync(path) && isInFolder(root, path) && !isInFolder(realpathSync(root), realpathSync(path))) {
+  } else if (existsSync(path) && isInFolder(root, path) && !isInFolder(realPath(root), realPath(path))) {
     throw new ComposeError(
       at,
-      `${name} is a link that leaves the project, to ${realpathSync(path)}: copy it into the project, or mount that path instead`,
+      `${name} is a link that leaves the project, to ${realPath(path)}: copy it into the project, or mount that path instead`,
     )
   }
 }

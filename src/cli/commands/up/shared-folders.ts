@@ -1,13 +1,14 @@
 // Finds folders that two projects share under Compose, however each spells the path. Once such a folder is a volume of one project, the
 // other no longer sees the same files.
 
-import { realpathSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { basename, dirname, join, posix } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { folderVolume } from '../../../api/volumes/project-names.ts'
+import { realPath } from '../../../lib/files/byte-names.ts'
 import { isInFolder, pathBelow } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -44,11 +45,11 @@ export async function sharedFolderWarnings(
 }
 
 function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): string | undefined {
-  const path = realPath(mounted.path)
+  const path = resolvedPath(mounted.path)
   const folder = volume.Source ? volume.Source.Path : guessedFolder(mounted, volume)
   // The source of a copied volume is a name, not a path.
   if (folder === undefined || basename(folder) === folder) return undefined
-  const theirs = realPath(folder)
+  const theirs = resolvedPath(folder)
   const [inside, around] = [pathBelow(theirs, path), pathBelow(path, theirs)]
   if (inside === undefined && around === undefined) return undefined
   const { Name, Labels } = volume
@@ -82,7 +83,7 @@ function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): s
 function guessedFolder({ name, path }: MountedPath, { Name, Labels }: VolumeJson): string | undefined {
   const stack = Labels[STACK_LABEL] ?? ''
   if (name.startsWith('~') && Name === scopedName(stack, folderVolume(name))) return path
-  const folders = [realPath(path)]
+  const folders = [resolvedPath(path)]
   for (let last = folders[0]!; last !== dirname(last); last = dirname(last)) folders.push(dirname(last))
   const root = folders.find((folder) => normalized(basename(folder)) === stack)
   if (root === undefined) return undefined
@@ -93,9 +94,10 @@ function guessedFolder({ name, path }: MountedPath, { Name, Labels }: VolumeJson
 }
 
 function leftBehindText(stack: string, { name, path, volume }: MountedPath, spec: ServiceSpec): string | undefined {
-  const own = realPath(path)
+  const own = resolvedPath(path)
   const bound = commonBindSources(spec).find(
-    (one) => !isSystemPath(one.path) && (isInFolder(realPath(one.path), own) || isInFolder(own, realPath(one.path))),
+    (one) =>
+      !isSystemPath(one.path) && (isInFolder(resolvedPath(one.path), own) || isInFolder(own, resolvedPath(one.path))),
   )
   if (!bound) return undefined
   const Name = scopedName(stack, volume?.name ?? '')
@@ -105,11 +107,11 @@ function leftBehindText(stack: string, { name, path, volume }: MountedPath, spec
 }
 
 /** Resolves symbolic links in the part of the path that exists on this machine, and keeps the rest as written. */
-function realPath(path: string): string {
+function resolvedPath(path: string): string {
   try {
-    return realpathSync(path)
+    return realPath(path)
   } catch {
-    return path === dirname(path) ? path : join(realPath(dirname(path)), basename(path))
+    return path === dirname(path) ? path : join(resolvedPath(dirname(path)), basename(path))
   }
 }
 
