@@ -42,6 +42,8 @@ export interface ServiceJson extends ObjectJson {
   readonly UpdateOverdue?: true
   /** Only swarmd sends this field: since when `compose stop` keeps the service from running. */
   readonly StoppedAt?: string
+  /** Only swarmd sends this field: the time that the command behind the current update gives the old tasks to stop. */
+  readonly StopGraceMs?: number
   /** Only swarmd sends this field: the outside host that the service stands for. Docker and older versions ignore the label. */
   readonly External?: string
   readonly ServiceStatus?: {
@@ -76,6 +78,8 @@ export interface TaskJson extends ObjectJson {
     readonly Cause?: TaskCause
     readonly Wait?: TaskWait
     readonly NotReady?: true
+    /** only while a container with a health check runs, be it the spec's check or the image's */
+    readonly Health?: 'starting' | 'healthy' | 'unhealthy'
     /** how often the task's node has restarted its container without a leader */
     readonly Restarts?: number
     /** a warning that the task runs, but may not be serving its clients */
@@ -100,6 +104,8 @@ export interface TaskJson extends ObjectJson {
   readonly TurnAt?: string
   readonly AfterLostNode?: true
   readonly RetriedElsewhere?: true
+  /** The services that stop for this step. `IsCut`: it was killed before its end. */
+  readonly ServerStep?: { readonly Stops: readonly string[]; readonly IsCut?: true }
   /** only while the task outlives its service; the labels are those from the task's creation */
   readonly RemovedService?: { readonly Name: string; readonly Labels: Labels }
 }

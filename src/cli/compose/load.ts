@@ -14,7 +14,7 @@ import { loadService } from './load-service.ts'
 import type { ComposeModel, ServiceModel } from './model.ts'
 import { ComposeError, type Entry, type MapNode } from './node.ts'
 import { selectServices } from './profiles.ts'
-import { type ComposeFile, readProject } from './project.ts'
+import { type ComposeFile, type ProjectTree, readProject } from './project.ts'
 import { StackSize } from './stack-size.ts'
 import { useWarnings } from './validate.ts'
 
@@ -29,6 +29,8 @@ export interface LoadSettings {
   /** Services whose profiles are active, because the user has named them. */
   readonly services?: readonly string[]
   readonly skipInterpolation?: boolean
+  /** For a command that creates no container: no `env_file` is opened, so `environment` is incomplete. */
+  readonly skipsEnvFiles?: boolean
   /** Whether the command builds images (--build). If not, the key `build` causes a warning. */
   readonly isBuilding?: boolean
   /** Whether the files are read as `docker compose up` reads them, instead of as `docker stack deploy` does. */
@@ -51,24 +53,50 @@ export function projectDirectory(files: readonly string[]): string {
 
 /** @throws {ComposeError | CliError} */
 export function loadCompose(files: readonly ComposeFile[], settings: LoadSettings): Loaded {
+  const { project, options, warnings } = readFiles(files, settings, false)
+  const profiles = [...(settings.profiles ?? []), ...activeProfiles(options.lookup)]
+  const { root, disabled } = selectServices(project.root, profiles, settings.services)
+  const model = modelOf({ ...project, root }, options)
+  const unordered = dependencyWarnings(model.services, disabled)
+  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+}
+
+export function activeProfiles(lookup: Lookup): readonly string[] {
+  return (lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
+}
+
+/** The merged files, in which each value with a variable is as it was written. @throws {ComposeError | CliError} */
+export function loadAsWritten(
+  files: readonly ComposeFile[],
+  settings: LoadSettings,
+): { readonly root: MapNode; readonly warnings: readonly string[] } {
+  const { project, warnings } = readFiles(files, { ...settings, skipInterpolation: true }, true)
+  return { root: project.root, warnings: [...useWarnings(project.root, fileShape, settings), ...warnings] }
+}
+
+interface ReadFiles {
+  readonly project: ProjectTree
+  readonly options: LoadOptions
+  /** `options.warn` adds to them */
+  readonly warnings: ReadonlySet<string>
+}
+
+function readFiles(files: readonly ComposeFile[], settings: LoadSettings, keepsVariables: boolean): ReadFiles {
   const warnings = new Set<string>()
-  const { directory, skipInterpolation = false, isProject = false } = settings
+  const { directory, skipInterpolation = false, skipsEnvFiles = false, isProject = false } = settings
   const size = new StackSize()
   const options: LoadOptions = {
     lookup: variables(settings, size, isProject ? (message) => void warnings.add(message) : undefined),
     warn: (message) => void warnings.add(message),
     size,
     isProject,
+    skipsEnvFiles,
   }
   const unset = new Set<string>()
   const onUnset = (name: string): void => void (isProject ? unset.add(name) : warnings.add(unsetText([name])))
-  const project = readProject(files, { directory, skipInterpolation, onUnset, ...options })
+  const project = readProject(files, { directory, skipInterpolation, keepsVariables, onUnset, ...options })
   if (unset.size > 0) warnings.add(unsetText([...unset].sort()))
-  const active = (options.lookup('COMPOSE_PROFILES') ?? '').split(',').map((name) => name.trim())
-  const { root, disabled } = selectServices(project, [...(settings.profiles ?? []), ...active], settings.services)
-  const model = modelOf(root, options)
-  const unordered = dependencyWarnings(model.services, disabled)
-  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+  return { project, options, warnings }
 }
 
 function unsetText(names: readonly string[]): string {
@@ -88,24 +116,26 @@ export function variables(
   return orExplain(() => withDotEnv(own, paths, size, warn))
 }
 
-function modelOf(root: MapNode, options: LoadOptions): ComposeModel {
+function modelOf({ root, lookupOf }: ProjectTree, options: LoadOptions): ComposeModel {
+  const fileObject = (kind: 'secret' | 'config') => (name: string, entry: Entry) =>
+    loadFileObject(kind, name, entry, { ...options, lookup: lookupOf(`${kind}s`, name) })
   const section = <T>(key: string, load: (name: string, entry: Entry) => T): ReadonlyMap<string, T> =>
     new Map([...(mapIn(root, key)?.entries ?? [])].map(([name, entry]) => [name, load(name, entry)]))
   return compact<ComposeModel>({
     version: versionOf(root),
-    services: section('services', (name, entry) => service(name, entry, options)),
+    services: section('services', (name, entry) => service(name, entry, options, lookupOf('services', name))),
     networks: section('networks', (name, entry) => loadNetwork(name, entry, options)),
     volumes: section('volumes', (name, entry) => loadVolume(name, entry, options)),
-    secrets: section('secrets', (name, entry) => loadFileObject('secret', name, entry, options)),
-    configs: section('configs', (name, entry) => loadFileObject('config', name, entry, options)),
+    secrets: section('secrets', fileObject('secret')),
+    configs: section('configs', fileObject('config')),
     extensions: extensions(root),
   })
 }
 
-function service(name: string, { node, keyAt }: Entry, options: LoadOptions): ServiceModel {
+function service(name: string, { node, keyAt }: Entry, options: LoadOptions, own: Lookup): ServiceModel {
   const entries = node.kind === 'map' ? node.entries : new Map()
   try {
-    return loadService({ kind: 'map', entries, at: keyAt }, options)
+    return loadService({ kind: 'map', entries, at: keyAt }, options, own)
   } catch (error) {
     if (error instanceof ValueError) throw new ComposeError(keyAt, `services.${name}: ${error.message}`)
     throw error

@@ -13,6 +13,7 @@ import { isGlobal, isJob, type ServiceKind, serviceKind } from '../tasks/service
 import { stopAtField } from '../tasks/stop-time.ts'
 import { concernedServices } from './concerned-services.ts'
 import { grantEarlyTraffic } from './early-traffic.ts'
+import { isGraceSpent } from './given-grace.ts'
 import { reconcileGlobal } from './global.ts'
 import { reconcileGlobalJob, reconcileIdleJob, reconcileReplicatedJob, reconcileStepJob } from './jobs.ts'
 import { reconcileOneOff } from './one-off.ts'
@@ -107,6 +108,7 @@ export class ServiceController implements Controller {
     grantEarlyTraffic(plan, tasks)
     for (const task of tasks) noteTask(plan, task)
     noteProvenVersion(plan, tasks)
+    if (plan.isEmpty && isGraceSpent(view, plan)) plan.updateService({ stopGraceMs: undefined })
     return plan.decision()
   }
 

@@ -15,7 +15,8 @@ import { servingHost } from '../tasks/external.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
-import { tasksSinceStop } from '../tasks/stopped-service.ts'
+import { tasksSinceStop, withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
+import { isGivenUp } from './failed-dependency.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
@@ -49,7 +50,8 @@ function unmetDependencies(view: StoreView, service: Service): readonly AwaitedS
   const unmet = (hasServed ? startingAgain(view, needed) : needed).flatMap((one) => {
     if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
     const what = missingOf(view, service, one)
-    return what === undefined ? [] : [awaited(view, one.service, what)]
+    if (what === undefined || (one.isOptional && isGivenUp(view, service, one))) return []
+    return [{ ...awaited(view, one.service, what), ...(one.isOptional && { IsOptional: true as const }) }]
   })
   return unmet.filter((one, at) => unmet.findIndex(({ Name }) => Name === one.Name) === at)
 }
@@ -131,7 +133,7 @@ function missingOf(
     case 'healthy':
       return tasks.some(isRunning) ? undefined : condition
     case 'completed':
-      return hasCompleted(service, tasks) ? undefined : condition
+      return hasCompleted(service, withoutTasksBeforeStop(service, tasks)) ? undefined : condition
   }
 }
 

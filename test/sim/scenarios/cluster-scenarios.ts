@@ -5,6 +5,7 @@ import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { ClusterProfile } from '../cluster/cluster-profile.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
+import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
 import { HEARTBEAT_SCENARIOS } from './scenario-heartbeats.ts'
 import { HOSTNAME_SCENARIOS } from './scenario-hostnames.ts'
@@ -28,6 +29,7 @@ const WITHOUT_RELEASES = {
   ...LISTENING_SCENARIOS,
   ...SERVER_SCENARIOS,
   ...HOSTNAME_SCENARIOS,
+  ...COMPOSE_SCENARIOS,
 }
 const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS }

@@ -1,9 +1,11 @@
 // The users of a simulated cluster. They choose random requests and send them to the manager that they believe to be the leader, through
 // the API's handlers.
 
+import { hasFeature } from '../../../src/api/feature-levels.ts'
 import { PUBLISH_LABEL_PREFIX, publishLabel } from '../../../src/api/networks/publish-addresses.ts'
 import { staticAddresses, staticAddressLabel } from '../../../src/api/networks/static-addresses.ts'
 import type { Network, Node, Service } from '../../../src/api/objects.ts'
+import { forcedUpdate } from '../../../src/api/services/forced-update.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import type { Labels, PortConfig, ServiceSpec, SwarmSpec, UpdateConfig } from '../../../src/api/spec.ts'
 import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
@@ -340,6 +342,7 @@ export class Operator {
           registryAuth: login(next, version),
           registryAuthFrom: '',
           rollback,
+          stopGraceMs: hasFeature(context.view.cluster(), 'stopTimes') ? STOP_TIMES_MS[version % 8] : undefined,
         })
       }
     }
@@ -361,7 +364,7 @@ export class Operator {
       return { text: `scale ${name} to ${Replicas}`, scope, perform: update(next) }
     }
     if (kind < 0.7) {
-      const ForceUpdate = (spec.TaskTemplate?.ForceUpdate ?? 0) + 1
+      const ForceUpdate = forcedUpdate(spec.TaskTemplate, kind < 0.67 ? 'restart' : 'recreate')
       const next = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } }
       return { text: `force ${name}`, scope, image: next, perform: update(next) }
     }
@@ -428,6 +431,9 @@ export class Operator {
     return items[this.#random.below(items.length)]
   }
 }
+
+/** The `-t` of an update, by the service's version. Most have none. */
+const STOP_TIMES_MS = [1_000, 12_000]
 
 function describe({ Labels, TaskTemplate, Mode, UpdateConfig }: ServiceSpec): string {
   const health = TaskTemplate?.ContainerSpec?.Healthcheck ? ' with a health check' : ''

@@ -13,6 +13,8 @@ import { withProjectDefaults } from '../up/project-defaults.ts'
 import { type BuildFlags, PulledImages } from '../up/pulled-images.ts'
 import { keyOf, withDependencies } from '../up/selection.ts'
 import { withValidNames } from '../up/service-names.ts'
+import { isQuiet } from './global-flags.ts'
+import { flagVariables } from './run-variables.ts'
 
 /** Builds on this machine, and changes nothing in the cluster. The next `up` repeats the build from the builder's cache, and deploys it. */
 export async function build(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
@@ -25,14 +27,14 @@ export async function build(context: Context, flags: Flags, names: readonly stri
   // A service that runs the image of another one shares its build.
   const keys = chosen.filter((key, at) => chosen.findIndex((other) => buildOf(other) === buildOf(key)) === at)
   const repeated: BuildFlags = {
-    args: keyValues(flags.list('build-arg').filter((text) => text.includes('='))),
+    args: keyValues((await flagVariables(context, flags, 'build-arg')).filter((text) => text.includes('='))),
     ssh: keyValues(flags.list('ssh')),
   }
   const model = withBuildFlags(loaded, () => ({ ...repeated, noCache: flags.on('no-cache'), pull: flags.on('pull') }))
   for (const key of keys) recipeOf(stack, model, key)
   const client = await context.client()
   const store = new PulledImages(context, (await requireManager(client)).Swarm?.Cluster?.ID ?? '', stack)
-  const site = await openBuildSite(context, client, stack, flags.on('quiet') || flags.text('progress') === 'quiet')
+  const site = await openBuildSite(context, client, stack, isQuiet(flags))
   for (const key of keys) await buildService(site, model, key)
   const current = await stackServices(client, stack)
   const built = [...loaded.services.keys()]

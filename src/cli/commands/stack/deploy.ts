@@ -13,7 +13,7 @@ import { convertSecrets } from '../../compose/convert-objects.ts'
 import { meaningWarnings } from '../../compose/meaning-warnings.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { isUserDefinedNetwork, scopedName } from '../../compose/names.ts'
-import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, orUndefined, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -34,6 +34,7 @@ import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { leftVolumeTexts } from './left-volumes.ts'
 import { makePlan } from './make-plan.ts'
 import { networkAdvice } from './network-advice.ts'
+import { withKnownDependencies } from './optional-dependencies.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
@@ -126,7 +127,9 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   const out = flags.maybe('out')
   if (out !== undefined) await writePlan(out, { desired, plan })
   if (!flags.on('quiet')) {
-    context.stdout.write(format === 'json' ? `${JSON.stringify(plan, undefined, 2)}\n` : planText(plan))
+    context.stdout.write(
+      format === 'json' ? `${JSON.stringify(plan, undefined, 2)}\n` : planText(plan, context.pasteable),
+    )
   }
   if (hasChanges(plan)) throw new CliError('', CHANGES_EXIT_CODE)
 }
@@ -179,7 +182,8 @@ export async function prepareStack(
   const asked = complete(desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale }))
   for (const text of skippedJobWarnings(model, source.isProject ? [] : only)) context.stderr.write(`${text}\n`)
   const info = source.info ?? (await requireManager(client))
-  const { services, warning } = withoutHostAccess(asked.services, info.Swarm?.Cluster?.Spec)
+  const known = await withKnownDependencies(client, asked.services, onWarning)
+  const { services, warning } = withoutHostAccess(known, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {
     refuseLostAccess(asked.services, await stackServices(client, stack))
     onWarning(warning)
@@ -255,8 +259,9 @@ function imageChoice(flags: Flags): ImageChoice {
 export async function requireManager(client: ApiClient): Promise<InfoJson> {
   const info = await client.json<InfoJson>('GET', '/info')
   if (info.Swarm?.ControlAvailable) return info
-  throw new CliError(
+  throw new DaemonError(
     `this node is not a swarm manager. Use "${PROGRAM} swarm init" or "${PROGRAM} swarm join" to connect this node to swarm and try again`,
+    503,
   )
 }
 
