@@ -5,6 +5,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Lab } from '../../lab/lab.ts'
 import { must } from '../../lab/run.ts'
@@ -80,11 +81,10 @@ async function measureLoad(
   })
 }
 
-async function compare(bench: Bench, lab: Lab): Promise<readonly Figure[]> {
+async function compare(bench: Bench, lab: Lab, folder: string): Promise<readonly Figure[]> {
   await lab.loadImages()
   const cluster = await BenchCluster.form(lab, 'swarmd')
   const host = await cluster.leader()
-  const folder = mkdtempSync(join(lab.dir, 'cp-'))
   const tools = await toolsOf(cluster, host, folder, MODEL)
   for (const tool of tools) {
     await must(argvOf(tool, 'up -d --wait'), { env: tool.env })
@@ -97,8 +97,13 @@ async function compare(bench: Bench, lab: Lab): Promise<readonly Figure[]> {
   return figures
 }
 
-function run(bench: Bench): Promise<readonly Figure[]> {
-  return inNewLab(bench.labName, bench.swarmd, (lab) => compare(bench, lab), 1)
+async function run(bench: Bench): Promise<readonly Figure[]> {
+  const folder = mkdtempSync(join(tmpdir(), 'cp-'))
+  try {
+    return await inNewLab(bench.labName, bench.swarmd, (lab) => compare(bench, lab, folder), 1)
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
 }
 
 export const cp: Measure = { name: 'cp', minutes: 6, hasOwnLab: true, run }
