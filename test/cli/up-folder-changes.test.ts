@@ -17,7 +17,6 @@ import t, { type Test } from 'tap'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { changeText, folderChange } from '../../src/cli/commands/up/folder-changes.ts'
 import { readFolder, seenFolder } from '../../src/cli/commands/up/folder-state.ts'
-import { Flags } from '../../src/cli/line/flags.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { compareFiles, editedPaths, keepReplaced, writeEdits } from '../../src/worker/volumes/edited-files.ts'
 
@@ -45,11 +44,7 @@ function filled(t: Test, files: Files) {
   const volume = { Name: 'v', Labels: { 'io.swarmctl.filled-from': './d' }, Source } as unknown as VolumeJson
   const text = async (isStopped = false, path = folder): Promise<string | undefined> => {
     const looked = { name: './d', state: readFolder(path, FILLED_MS), volume, isStopped, services: ['app'] }
-    return changeText(
-      looked,
-      await folderChange(looked, (request) => compareFiles(data, request)),
-      new Flags(new Map()),
-    )
+    return changeText(looked, await folderChange(looked, (request) => compareFiles(data, request)))
   }
   return { root, folder, data, text }
 }

@@ -79,7 +79,7 @@ export async function warnOfEdits(
   const restart = restarted.length > 0 ? ` and restart ${restarted.join(', ')}` : ''
   if (keys.length > 0)
     context.stderr.write(
-      `These edits have not arrived: ${files}\nTo send them${restart}, run: ${printable(upCommandText(planned.flags, [], keys))}\n`,
+      `These edits have not arrived: ${files}\nTo send them${restart}, run: ${printable(upCommandText([], keys))}\n`,
     )
   const wanted = planned.prepared.desired.services
     .map(({ Spec }) => Spec)

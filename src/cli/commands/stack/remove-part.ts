@@ -33,7 +33,7 @@ export async function removeAndWait(
   if (services.length === 0) return
   if (!(await removeInOrder(context, stack, services, seconds))) throw new CliError('failed to remove some services')
   const awaited = { of: 'service', services, filters: plannedFilters(stack), seconds } as const
-  const end = await waitForStop(context, awaited, new ProgressDisplay(context.stdout))
+  const end = await waitForStop(context, awaited, new ProgressDisplay(context.stdout, context.pasteable))
   if (end.kind === 'stuck') throw new CliError(end.message)
   if (end.kind === 'interrupted') await noteStillStopping(context, stack)
 }

@@ -95,7 +95,7 @@ async function removeStack(
   const waits = manner !== 'detached' && areServicesGone
   const held = await removeNetworks(context, client, networks, !waits)
   if (!waits) return held.length === 0 && isComplete
-  const display = new ProgressDisplay(context.stdout)
+  const display = new ProgressDisplay(context.stdout, context.pasteable)
   const end = await waitForStop(context, { of: 'stack', services, filters: plannedFilters(stack), seconds }, display)
   if (end.kind === 'stuck') context.stderr.write(`${end.message}\n`)
   const left = await removeNetworks(context, client, held, true)

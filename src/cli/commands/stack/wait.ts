@@ -53,7 +53,7 @@ export async function waitForServices(
   { quiet, timeoutMs, optional = [], read = readStack }: WaitOptions,
   report = new FailureReport(context),
 ): Promise<void> {
-  const display = quiet ? undefined : new ProgressDisplay(context.stdout)
+  const display = quiet ? undefined : new ProgressDisplay(context.stdout, context.pasteable)
   const client = await context.client()
   const interrupted = context.interrupted()
   const startMs = context.clock.nowMs()

@@ -250,7 +250,7 @@ async function planEdits(
   // If the user keeps the volume instead of the whole folder, unlink the two, so that no later edit mixes their files.
   const seen = change.kind === 'all' ? { ...source.seen, FolderID: '' } : source.seen
   const remember = (): Promise<void> => rememberSource(client, volume.ID, seen)
-  const text = changeText(folder, change, flags)
+  const text = changeText(folder, change)
   if (change.kind === 'none' || text === undefined || flags.list('use-volume').includes(volume.Name)) {
     if (mayLook && (change.kind !== 'none' || change.isNews)) draft.steps.push(remember)
   } else if (change.kind === 'deleted') draft.warnings.push(text)

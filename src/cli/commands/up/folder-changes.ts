@@ -10,7 +10,6 @@ import { fileDigest } from '../../../lib/files/file-digest.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
-import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { FolderFile, FolderState } from './folder-state.ts'
 import { upCommandText } from './up-command.ts'
@@ -107,13 +106,12 @@ function isBinary(state: FolderState, file: FolderFile): boolean {
 export function changeText(
   { name, volume, isStopped, services }: FilledFolder,
   change: FolderChange,
-  given: Flags,
 ): string | undefined {
   if (change.kind === 'none') return undefined
   const shown = printable(name)
   // For a running project, print a full `up` command: the current one, such as `compose restart`, may lack these flags.
   const way = (words: readonly string[], only: readonly string[]): string =>
-    printable(isStopped ? `add: ${words.slice(-2).join(' ')}` : `run: ${upCommandText(given, words, only)}`)
+    printable(isStopped ? `add: ${words.slice(-2).join(' ')}` : `run: ${upCommandText(words, only)}`)
   const goOn = `To continue with the volume as it is, ${way(['--use-volume', volume.Name], services)}`
   if (change.kind === 'deleted')
     return `Files that you have deleted in ${shown} are still in the volume ${volume.Name}: delete them there with \`${PROGRAM} exec\`.\n${goOn}`

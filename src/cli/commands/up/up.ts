@@ -19,6 +19,7 @@ import { releaseFlags } from '../stack/release/release-flags.ts'
 import { StackReleases } from '../stack/release/stack-releases.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
+import { requireNodesForPacks } from './byte-name-nodes.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
 import { goneNamesText, renamingsText, sameNameWarnings } from './container-names.ts'
 import { type DataPlan, type DataSite, planData } from './data-plan.ts'
@@ -117,14 +118,17 @@ async function deploy(
     flags.list('leave-volume'),
   )
   await requireSubpathEngines(client, change)
+  requireNodesForPacks(nodes, complete)
   const data = await planData(site)
   const images = await withKeptImages(context, planned, complete, data)
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
   context.stdout.write(
-    data.text +
-      images.text +
-      renamingsText(prepared.plan) +
-      (current.length === 0 ? retirementText(change.stack, installation) : ''),
+    context.pasteable(
+      data.text +
+        images.text +
+        renamingsText(prepared.plan) +
+        (current.length === 0 ? retirementText(change.stack, installation) : ''),
+    ),
   )
   const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
   for (const text of [
@@ -141,7 +145,7 @@ async function deploy(
     context.stderr.write(`${text}\n`)
   if (flags.on('dry-run')) {
     await reviewPlan(context, prepared)
-    context.stdout.write(planText(prepared.plan))
+    context.stdout.write(planText(prepared.plan, context.pasteable))
     if (planned.skipped.length > 0)
       context.stdout.write(`A dry run builds nothing. The build may change: ${planned.skipped.join(', ')}\n`)
     last.push(...data.left.map((left) => plannedLeftDataText(left, change)))

@@ -5,6 +5,7 @@ import { userName } from '../../../api/cluster/audit.ts'
 import { hasFeature, LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
+import { projectCommand } from '../../../api/projects/project-command.ts'
 import { graceMsOf } from '../../../api/projects/stop-timeout.ts'
 import { deployedNames, renamed, renamings, restoredNames } from '../../../api/projects/stored-names.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
@@ -151,7 +152,9 @@ export async function rollBackRelease(
   const specs = [...lastingRevisions(view, stored.release).values()].map(({ spec }) => spec)
   const stopped = specs.flatMap(({ Name = '' }) => (view.byName('service', Name)?.stopped ? Name : []))
   const ofStop =
-    stopped.length > 0 ? [`these services stay stopped until \`swarmctl compose start\`: ${stopped.join(', ')}`] : []
+    stopped.length > 0
+      ? [`these services stay stopped until \`${projectCommand('compose', stack)} start\`: ${stopped.join(', ')}`]
+      : []
   const warnings = [...rollbackWarnings(view, stack, specs), ...ofChanges, ...ofStop]
   return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }

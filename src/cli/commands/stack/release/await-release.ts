@@ -63,11 +63,11 @@ async function awaitStored(context: Context, stored: ReleaseJson, options: Await
   if (release.State === 'running' && detach) {
     const waiting = release.Steps.filter(({ State }) => State === 'waiting')
     const lines = waiting.map(({ Service, Reason = '' }) => `${Service}: ${printable(Reason)}\n`)
-    context.stdout.write(`${lines.join('')}${titleOf(release)} is under way\n`)
+    context.stdout.write(context.pasteable(`${lines.join('')}${titleOf(release)} is under way\n`))
     return true
   }
   if (release.State === 'running' && context.interrupted().aborted) {
-    if (!options.quiet) context.stdout.write(`${backgroundText(release.Stack)}\n`)
+    if (!options.quiet) context.stdout.write(context.pasteable(`${backgroundText(release.Stack)}\n`))
     failUnlessInteractive(context, `${titleOf(release)} is not live yet`)
     return false
   }

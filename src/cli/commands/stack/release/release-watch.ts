@@ -130,7 +130,7 @@ export class ReleaseWatch {
    * @param footer what a terminal shows below the progress of an automatic rollback
    */
   async follow(first: ReleaseJson, footer: readonly string[] = []): Promise<Watched> {
-    const display = this.#options.quiet ? undefined : new ProgressDisplay(this.#context.stdout)
+    const display = this.#options.quiet ? undefined : new ProgressDisplay(this.#context.stdout, this.#context.pasteable)
     display?.footer(footer)
     try {
       return await this.#follow(first, display)
