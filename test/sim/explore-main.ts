@@ -6,22 +6,26 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { projectRoot } from '../../lab/layout.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
+import { LANES } from '../compose-twin/in-lanes.ts'
+import { caseOf } from '../compose-twin/run-case.ts'
+import { Twin } from '../compose-twin/twin.ts'
 import { explore, type Search } from './explore.ts'
 import { PAST_FAILURES, type Trial } from './past-failures.ts'
 import { type Kind, SIMULATORS } from './simulators.ts'
 
-const KINDS: readonly Trial['kind'][] = ['case', ...(Object.keys(SIMULATORS) as Kind[])]
+const KINDS: readonly Trial['kind'][] = ['case', ...(Object.keys(SIMULATORS) as Kind[]), 'compose']
 const USAGE = `usage: make explore ARGS="[--minutes N] [--kind KIND]... [--seed N] [--count N]"
   --minutes N  no seed starts after this time; 10 by default
   --kind KIND  all by default: ${KINDS.join(' ')}
+               compose needs a lab and Docker Compose; by default it is left out without them
   --seed N     the first seed; random by default
   --count N    the most seeds of each kind`
 
-function readRequest(): Pick<Search, 'kinds' | 'firstSeed' | 'count' | 'durationMs'> {
+function readRequest(hasLab: boolean): Pick<Search, 'kinds' | 'firstSeed' | 'count' | 'durationMs'> {
   const { minutes, kind, seed, count } = parseArgs({
     options: {
       minutes: { type: 'string', default: '10' },
-      kind: { type: 'string', multiple: true, default: [...KINDS] },
+      kind: { type: 'string', multiple: true, default: KINDS.filter((name) => name !== 'compose' || hasLab) },
       seed: { type: 'string', default: `${randomInt(2 ** 31)}` },
       count: { type: 'string', default: '9999999' },
     },
@@ -42,18 +46,40 @@ function commitOfSources(): string {
   return `${git('rev-parse', '--short=8', 'HEAD')}${changes === '' ? '' : '+'}`
 }
 
-function readSearch(): Search {
+function readSearch(hasLab: boolean): Search {
   try {
-    return { ...readRequest(), commit: commitOfSources(), path: join(projectRoot, PAST_FAILURES), print: console.log }
+    return {
+      ...readRequest(hasLab),
+      commit: commitOfSources(),
+      path: join(projectRoot, PAST_FAILURES),
+      print: console.log,
+    }
   } catch (error) {
     console.error(`${errorMessage(error)}\n${USAGE}`)
     return process.exit(2)
   }
 }
 
-const search = readSearch()
+/** The simulators would block the twin's commands, so it has its share of the time after them. */
+async function exploreAll(search: Search): Promise<number> {
+  const simulated = search.kinds.filter((kind) => kind !== 'compose')
+  const shareMs = search.durationMs / search.kinds.length
+  const recorded = await explore({ ...search, kinds: simulated, durationMs: shareMs * simulated.length })
+  if (!search.kinds.includes('compose')) return recorded
+  const real = { ...search, kinds: ['compose'], durationMs: shareMs, lanes: LANES } as const
+  const found = await Twin.onOwnLab({}, (twin) =>
+    explore(real, async ({ seed = 0 }) => {
+      const { breach, report } = await twin.run(caseOf(seed))
+      if (breach) search.print(report)
+      return breach
+    }),
+  )
+  return recorded + found
+}
+
+const search = readSearch((await Twin.lack()) === undefined)
 console.log(`searching from seed ${search.firstSeed}, for at most ${search.durationMs / 60_000} minutes`)
-const recorded = await explore(search)
+const recorded = await exploreAll(search)
 if (recorded > 0)
   console.log(`${PAST_FAILURES} has new failures: ${recorded}. The gate fails until each has a verdict.`)
 process.exitCode = recorded > 0 ? 1 : 0

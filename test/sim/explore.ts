@@ -18,6 +18,8 @@ export interface Search {
   /** the most seeds of each kind */
   readonly count: number
   readonly durationMs: number
+  /** how many seeds run side by side; 1 by default */
+  readonly lanes?: number
   readonly commit: string
   /** of the past failures */
   readonly path: string
@@ -26,33 +28,36 @@ export interface Search {
 
 /** Gives each kind an equal share of the time. @returns the number of failures that it has recorded */
 export async function explore(search: Search, run: typeof runTrial = runTrial): Promise<number> {
-  const { firstSeed, count, durationMs, commit, path, print } = search
+  const { firstSeed, count, durationMs, lanes = 1, commit, path, print } = search
   const known = readPastFailures(path)
   const tallies = search.kinds.map((kind) => ({ kind, seeds: 0, failed: 0, spentMs: 0 }))
   const endMs = performance.now() + durationMs
   let recorded = 0
-  do {
-    const [tally] = tallies.filter(({ seeds }) => seeds < count).toSorted((a, b) => a.spentMs - b.spentMs)
-    if (!tally) break
-    const trial = { kind: tally.kind, seed: firstSeed + tally.seeds++ }
-    const startMs = performance.now()
-    const breach = await run(trial).catch((error: Error): Breach => ({ check: error.name, text: error.message }))
-    tally.spentMs += performance.now() - startMs
-    if (!breach) continue
-    tally.failed++
-    const isKnown = unclosedLine(known, trial, breach) !== undefined
-    print(`${nameOf(trial)} breaks "${breach.check}"${isKnown ? ', as recorded' : ''}: ${breach.text}`)
-    if (isKnown) continue
-    const failure = {
-      ...trial,
-      commit,
-      ...breach,
-      ...(trial.kind === 'case' && (await shrunk(trial.seed, breach, run))),
-    }
-    recordFailure(failure, path)
-    print(`  ${commandOf(failure)}`)
-    recorded++
-  } while (performance.now() < endMs)
+  const lane = async (): Promise<void> => {
+    do {
+      const [tally] = tallies.filter(({ seeds }) => seeds < count).toSorted((a, b) => a.spentMs - b.spentMs)
+      if (!tally) break
+      const trial = { kind: tally.kind, seed: firstSeed + tally.seeds++ }
+      const startMs = performance.now()
+      const breach = await run(trial).catch((error: Error): Breach => ({ check: error.name, text: error.message }))
+      tally.spentMs += performance.now() - startMs
+      if (!breach) continue
+      tally.failed++
+      const isKnown = unclosedLine(known, trial, breach) !== undefined
+      print(`${nameOf(trial)} breaks "${breach.check}"${isKnown ? ', as recorded' : ''}: ${breach.text}`)
+      if (isKnown) continue
+      const failure = {
+        ...trial,
+        commit,
+        ...breach,
+        ...(trial.kind === 'case' && (await shrunk(trial.seed, breach, run))),
+      }
+      recordFailure(failure, path)
+      print(`  ${commandOf(failure)}`)
+      recorded++
+    } while (performance.now() < endMs)
+  }
+  await Promise.all(Array.from({ length: lanes }, lane))
   for (const { kind, seeds, failed } of tallies) print(`${kind}: ${failed} of ${seeds} seeds from ${firstSeed} failed`)
   return recorded
 }

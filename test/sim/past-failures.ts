@@ -12,9 +12,9 @@ const VERDICTS = ['mended', 'wrong check', 'open'] as const
 /** The worst stands first. `data loss` is one with default settings. */
 const HARMS = ['data loss', 'data loss with other settings', 'wrong report', 'outage', 'restart or wait'] as const
 
-/** A simulator's seed, or a small case. A case that is given counts instead of the one that its seed draws. */
+/** A simulator's seed, a seed of the twin of Compose, or a small case. A case that is given counts instead of the one that its seed draws. */
 export interface Trial {
-  readonly kind: Kind | 'case'
+  readonly kind: Kind | 'case' | 'compose'
   readonly seed?: number
   readonly case?: Case
 }
@@ -54,6 +54,7 @@ export function recordFailure(failure: PastFailure, path = join(projectRoot, PAS
 export const nameOf = ({ kind, seed }: Trial): string => `${kind}:${seed ?? 'without a seed'}`
 
 export function commandOf(trial: Trial): string {
+  if (trial.kind === 'compose') return `node build/test/compose-twin/main.js --shrink ${trial.seed}`
   if (trial.kind !== 'case') return `node build/test/sim/main.js ${nameOf(trial)}`
   const which = trial.case ? `--case '${JSON.stringify(trial.case)}'` : `--seed ${trial.seed}`
   return `node build/test/sim/cases/main.js --trace ${which}`

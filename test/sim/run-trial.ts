@@ -1,5 +1,6 @@
 // Runs a simulator's seed or a small case, for the gate and for the search.
 
+import assert from 'node:assert/strict'
 import { runCase } from './cases/run-case.ts'
 import { caseOf } from './cases/search.ts'
 import type { Breach, Trial } from './past-failures.ts'
@@ -11,6 +12,7 @@ const TEXT_MAX = 300
 
 /** Resolves with the check that it breaks; undefined if it passes. */
 export async function runTrial({ kind, seed = 0, case: given }: Trial): Promise<Breach | undefined> {
+  assert(kind !== 'compose', 'the twin of Compose needs a lab')
   return kind === 'case' ? runCase(given ?? caseOf(seed)) : breachOf(await SIMULATORS[kind]({ seed }))
 }
 

@@ -13,9 +13,10 @@ t.setTimeout(0) // limited by seeds, because a busy machine is no failure
 t.test('each past failure has a verdict that holds', async (t) => {
   t.setTimeout(0)
   for (const line of past) {
-    const breach = await runTrial(line)
+    // These need a lab, so test/e2e/compose-commands.test.ts runs them.
+    const breach = line.kind === 'compose' ? undefined : await runTrial(line)
     t.equal(objectionToLine(line) ?? objectionToRun(past, line, breach), undefined, commandOf(line))
-    if (breach || line.verdict !== 'open') continue
+    if (breach || line.verdict !== 'open' || line.kind === 'compose') continue
     const advice = line.case ? 'close it' : `that proves no mend, because the seed is valid only for ${line.commit}`
     // The runner shows only failures from the standard output.
     console.error(`# ${nameOf(line)} is open, but passes: ${advice}`)
