@@ -170,18 +170,22 @@ t.test('an edit of a mounted file keeps the log', async (t) => {
   t.equal(await logs(), 'out1 err1 out2 err2')
 })
 
-t.test('a foreground up keeps standard error apart', async (t) => {
-  const { served } = await shop(t)
-  const file = join(served.folder, 'compose.yaml')
-  writeFileSync(file, 'services: {web: {image: ok}}')
-  const { stdout, stderr } = await served.swarmctl(
-    ['compose', '-p', 'shop', '-f', file, 'up', '--pull', 'never', '--timestamps'],
-    {
-      // The log ends with its service.
-      meanwhile: (printed) => (printed.includes('out1') ? served.swarmctl(['service', 'rm', WEB]) : undefined),
-    },
-  )
-  t.match(stdout, /^web-1 {2}\| \S+Z out1$/m)
-  t.notMatch(stdout, 'err1')
-  t.match(stderr, /^web-1 {2}\| \S+Z err1$/m)
-})
+for (const [flag, start] of [
+  ['--timestamps', 'web-1 {2}\\| \\S+Z '],
+  ['--no-log-prefix', ''],
+] as const)
+  t.test(`a foreground up ${flag} keeps standard error apart`, async (t) => {
+    const { served } = await shop(t)
+    const file = join(served.folder, 'compose.yaml')
+    writeFileSync(file, 'services: {web: {image: ok}}')
+    const { stdout, stderr } = await served.swarmctl(
+      ['compose', '-p', 'shop', '-f', file, 'up', '--pull', 'never', flag],
+      {
+        // The log ends with its service.
+        meanwhile: (printed) => (printed.includes('out1') ? served.swarmctl(['service', 'rm', WEB]) : undefined),
+      },
+    )
+    t.match(stdout, new RegExp(`^${start}out1$`, 'm'))
+    t.notMatch(stdout, 'err1')
+    t.match(stderr, new RegExp(`^${start}err1$`, 'm'))
+  })

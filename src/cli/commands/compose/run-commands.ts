@@ -13,7 +13,7 @@ const commandFlags: readonly Flag[] = [
   switchFlag('no-tty', 'Use no terminal, even if there is one', 'T'),
   { name: 'user', short: 'u', type: textType, help: 'Run the command as this user' },
   { name: 'workdir', short: 'w', type: textType, help: 'Working directory inside the container' },
-  switchFlag('interactive', 'Pass the input on; only --interactive=false changes the default', 'i'),
+  { ...switchFlag('interactive', 'Pass the input on, which is the default', 'i'), isHidden: true },
   { ...switchFlag('no-TTY', 'The former spelling of --no-tty'), isHidden: true },
 ]
 
