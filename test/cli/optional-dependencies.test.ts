@@ -31,6 +31,17 @@ for (const [what, condition, search] of FAILURES)
     t.match(running('web'), [{ spec: { ContainerSpec: { User: 'a' } } }])
   })
 
+t.test('an unchanged up tries a failed one-shot dependency again, also after another release', async (t) => {
+  const { up, compose, cluster } = await virtualProject(t)
+  const services = { search: 'image: "crash-500", restart: "no"', web: web('completed_successfully') }
+  const attempts = (): number => cluster.store.list('task').filter((task) => task.serviceName === 'shop_search').length
+  await up({ ...services, other: 'image: ok' })
+  await compose('down', 'other')
+  t.equal(attempts(), 1)
+  t.match(await up(services), { exitCode: 0, stderr: WARNING })
+  t.equal(attempts(), 2)
+})
+
 t.test('a slow optional dependency is awaited, also in an update', async (t) => {
   const { up, cluster } = await virtualProject(t)
   for (const user of ['user: a', 'user: b']) {

@@ -12,8 +12,9 @@ import { isScheduled } from '../cron/schedule-of.ts'
 import { runsPreStart } from '../specs/pre-start-warnings.ts'
 import type { StoreView } from '../store/types.ts'
 import { isMigration } from '../tasks/migrations.ts'
-import { isJob } from '../tasks/service-settings.ts'
-import { isLive, isRunning } from '../tasks/slots.ts'
+import { currentTasks } from '../tasks/restart-policy.ts'
+import { isGlobal, isJob } from '../tasks/service-settings.ts'
+import { isLive, isRunning, slotsOf } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { endedTasks } from './ended-tasks.ts'
 import { hasRolledBackItself, lastingServices, releasedServices, revisionsIn } from './history.ts'
@@ -46,6 +47,7 @@ export function plannedSteps(
   const failed = failedIn(newest)
   const isRetried = (service: Service): boolean =>
     failed.has(service.spec.Name ?? '') ||
+    (startsEnded && isFailedMigration(view, service)) ||
     isPaused(service.updateStatus?.State) ||
     isInterrupted(view, service) ||
     isRestoredUndone(view, stack, service)
@@ -119,6 +121,16 @@ function hasSkippedPreStart(view: StoreView, stack: string, service: Service): b
   const written = history.find(({ id }) => id === service.releaseId) ?? history[0]
   const revision = written && revisionsIn(view, written).get(service.spec.Name ?? '')
   return revision !== undefined && differenceOf(service, revision) === 'other'
+}
+
+/** The tasks tell, because a later release, such as the record of a removal, no longer has the failure. */
+function isFailedMigration(view: StoreView, service: Service): boolean {
+  if (service.jobStatus || !isMigration(view, service)) return false
+  return slotsOf(view.tasksOfService(service.id), isGlobal(service.spec)).some(
+    (slot) =>
+      slot.live.length === 0 &&
+      currentTasks(service, slot).some(({ status: { state } }) => state === 'failed' || state === 'rejected'),
+  )
 }
 
 /** Whether the service is a migration that a restore of a backup has made idle before its release saw it complete. */
