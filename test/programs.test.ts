@@ -9,8 +9,8 @@ const ROOT = process.cwd()
 
 /** The used programs from Debian's essential packages, and from those that apt needs. */
 const BARE_DEBIAN = (
-  'bash cat chmod cp dpkg-deb env find getent gpgv grep gzip kill ldd ln ls mkdir mkfifo perl prlimit rm rmdir script sed setpriv sh sleep stat stty tail taskset ' +
-  'test timeout touch true umount unshare which xargs'
+  'bash cat chmod cp diff dpkg-deb env find getent gpgv grep gzip kill ldd ln ls mkdir mkfifo perl prlimit rm rmdir script sed setpriv sh sleep stat stty sync ' +
+  'tail taskset test timeout touch true umount unshare which xargs'
 ).split(' ')
 
 /** Programs that tests start only in containers, whose images have them. */

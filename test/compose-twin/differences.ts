@@ -158,6 +158,16 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'It lists the tasks that the managers know, and asks no engine',
   },
   {
+    commands: ['logs'],
+    text: "It joins the tasks of [a replica's deployed version](logs.md#what-compose-logs-shows), and `--earlier` adds the others. A foreground `up` begins with that log. `attach: false` hides no service",
+    reason: 'A replica has a new container after each crash or restart',
+  },
+  {
+    commands: ['run'],
+    text: 'While the service has a running or starting task, the command [lacks its `hostname`](run.md#compose-run)',
+    reason: 'That name must lead to the server',
+  },
+  {
     commands: ['run'],
     text: 'It deploys the dependencies that are missing, and updates none that has changed',
     reason: 'A one-off command, such as a nightly backup, must not replace the database',
@@ -205,8 +215,8 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'The nodes have copies of these files',
   },
   {
-    commands: ['exec'],
-    text: 'It first names the edits that the container lacks, on standard error; not with `-T`',
+    commands: ['exec', 'start', 'kill'],
+    text: '`exec`, `start` and `kill -s` first name the edits that the container lacks, on standard error; `exec -T` does not',
     reason: 'Under Compose, the container would see them',
   },
   {
@@ -223,6 +233,11 @@ export const DIFFERENCES: readonly Difference[] = [
     commands: ['cp', 'top', 'kill'],
     text: '`cp`, `top` and `kill -s` are for admins',
     reason: 'They go to the engine of a node',
+  },
+  {
+    commands: ['cp'],
+    text: 'A copy to a path outside all volumes lasts only as long as the container, and `cp` says so',
+    reason: 'A restart, or a stop and a start, makes a new container',
   },
   {
     commands: ['cp'],
@@ -248,6 +263,16 @@ export const DIFFERENCES: readonly Difference[] = [
     commands: ['config'],
     text: 'It prints the same values, some in a shorter form',
     reason: 'It has a loader of its own',
+  },
+  {
+    commands: ['up', 'run', 'down', 'config'],
+    text: '`--all-resources` is refused',
+    reason: 'A project has only the networks and volumes that its services use',
+  },
+  {
+    commands: ['up', 'build', 'pull'],
+    text: '`--parallel` changes nothing, `--ansi always` adds no colours, and `--progress json` is refused',
+    reason: '`update_config` says how many tasks change at once, and the progress is that of a release',
   },
 ]
 
