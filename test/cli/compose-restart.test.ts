@@ -87,3 +87,17 @@ t.test('up removes no orphan if it refuses, and removes it before a renamed serv
   t.match(await compose(...UP, '--remove-orphans', 'site'), { exitCode: 0 })
   t.same(running(), ['other', 'site'])
 })
+
+t.test('a migration that is named alone has the spec that a whole up gives it', async (t) => {
+  const { compose, served } = await stepProject(t, MIGRATED)
+  for (const words of [[...UP, 'migrate'], UP])
+    t.match(await compose(...words), { exitCode: 0, stdout: 'is unchanged' })
+  t.notOk(served.cluster.store.byName('service', 'shop_migrate')?.spec.Labels?.['io.swarmctl.image-volumes'])
+})
+
+t.test('a change that replaces no task does not wait for a completed migration to run again', async (t) => {
+  const { up, write, story } = await stepProject(t, MIGRATED)
+  write({ ...MIGRATED, migrate: `${MIGRATED.migrate}, deploy: {placement: {constraints: [node.id==n1]}}` })
+  t.match(await up(), { exitCode: 0 })
+  t.same(story(), [])
+})

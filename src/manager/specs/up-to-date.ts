@@ -11,6 +11,8 @@ export function isUpToDate(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   if (service === undefined) return false
   if (service.specVersion === task.specVersion) return true
-  if (isLive(task) && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
+  // No update runs a completed task again unless it is dirty, so a wait for its successor would never end.
+  const stays = isLive(task) || task.status.state === 'complete'
+  if (stays && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
   return specsEqual(service.spec.TaskTemplate, task.spec) && specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
 }

@@ -46,6 +46,8 @@ export interface DesiredStack {
   readonly startsEnded?: boolean
   /** whether `up` deploys it; the output then need not match Docker's */
   readonly isProject?: boolean
+  /** the services whose completion another one of the files awaits, even one that is not selected */
+  readonly migrations?: readonly string[]
 }
 
 export interface Selection {

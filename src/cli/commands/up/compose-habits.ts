@@ -16,7 +16,6 @@ import { SERVICE } from '../../../api/settings/services.ts'
 import { VOLUME } from '../../../api/settings/volumes.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { specsEqual } from '../../../api/specs/spec-equality.ts'
-import { dependenciesOf } from '../../../api/stacks/depends-on.ts'
 import { IMAGE_VOLUME_LABEL } from '../../../api/stacks/project-files.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
@@ -179,11 +178,10 @@ function withHabits(stack: string, spec: ServiceSpec, declared: readonly string[
  * With start-first, two tasks would write to the volume, but a database is updated stop-first anyway. A migration must not wait for a node
  * because of data that it does not need.
  */
-function mayKeepData({ services }: DesiredStack, spec: ServiceSpec): boolean {
-  const { Name, Mode, UpdateConfig, TaskTemplate } = spec
+function mayKeepData({ migrations = [] }: DesiredStack, spec: ServiceSpec): boolean {
+  const { Name = '', Mode, UpdateConfig, TaskTemplate } = spec
   const isSoleServer =
     !!databaseRole(TaskTemplate?.ContainerSpec, spec.Labels) && !allowsAnyWriters(spec.Labels, undefined)
-  const needs = services.flatMap(({ Spec }) => dependenciesOf(Spec.Labels))
-  const isMigration = needs.some(({ service, condition }) => service === Name && condition === 'completed')
+  const isMigration = migrations.includes(Name)
   return Mode?.Replicated !== undefined && (UpdateConfig?.Order !== 'start-first' || isSoleServer) && !isMigration
 }

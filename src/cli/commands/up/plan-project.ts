@@ -191,9 +191,21 @@ export async function planProject(
         travellingMounts(stack, loaded.paths),
       )
       const alwaysResolved = given.changed('resolve-image') ? [] : alwaysPulled(stack, model)
+      const migrations = [...loaded.model.services.values()]
+        .flatMap(({ depends_on: needed = [] }) => [...needed])
+        .flatMap(([key, { condition }]) =>
+          condition === 'service_completed_successfully' ? scopedName(stack, key) : [],
+        )
       const complete = withDeployedHabits(
         stack,
-        { ...packed, startsEnded: true, isProject: true, alwaysResolved, ...(choice.isAlone && { prune: true }) },
+        {
+          ...packed,
+          startsEnded: true,
+          isProject: true,
+          alwaysResolved,
+          migrations,
+          ...(choice.isAlone && { prune: true }),
+        },
         current,
       )
       return withPulled(
