@@ -42,6 +42,23 @@ t.test('an unchanged up tries a failed one-shot dependency again, also after ano
   t.equal(attempts(), 2)
 })
 
+t.test('a dependency that only becomes optional runs no step and no job again', async (t) => {
+  const { up, cluster } = await virtualProject(t)
+  const services = (required: boolean) => ({
+    search: 'image: ok',
+    report: 'image: "ok:exit-100", deploy: {mode: replicated-job}',
+    web: `image: "ok:exit-9000000", depends_on: {search: {condition: service_started, required: ${required}}}, pre_start: [{image: "ok:exit-100"}]`,
+  })
+  t.match(await up(services(true)), { exitCode: 0 })
+  cluster.events.length = 0
+  t.match(await up(services(false)), { exitCode: 0 })
+  t.strictSame(
+    cluster.events.flatMap(({ old, new: task }) => (!old && task?.kind === 'task' ? task.serviceName : [])),
+    [],
+  )
+  t.ok(cluster.store.byName('service', 'shop_web')?.spec.Labels?.['io.swarmctl.optional-dependencies'])
+})
+
 t.test('a slow optional dependency is awaited, also in an update', async (t) => {
   const { up, cluster } = await virtualProject(t)
   for (const user of ['user: a', 'user: b']) {

@@ -2,7 +2,7 @@
 // healthy or have completed. Compose files have `depends_on` for this. Docker's specs have no such field, so the
 // dependencies are stored in a service label.
 
-import type { Labels } from '../spec.ts'
+import type { Labels, ServiceSpec } from '../spec.ts'
 
 /**
  * The label's value is a list, separated by commas, of `NAME:started`, `NAME:healthy` or `NAME:completed`, where NAME
@@ -60,6 +60,16 @@ export function dependencyLabels(dependencies: readonly Dependency[]): Labels {
   const all = dependencies.map(({ service, condition }) => `${service}:${condition}`).join(',')
   const optional = dependencies.flatMap(({ service, isOptional }) => (isOptional ? service : [])).join(',')
   return { ...(all && { [DEPENDS_ON_LABEL]: all }), ...(optional && { [OPTIONAL_DEPENDENCIES_LABEL]: optional }) }
+}
+
+/**
+ * The spec with the optional dependencies of `other`. That label only shortens a wait, and older versions did not write it. So it is no
+ * reason to run a step or a job again.
+ */
+export function withOptionalOf(other: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const { [OPTIONAL_DEPENDENCIES_LABEL]: _own, ...Labels } = spec.Labels ?? {}
+  const value = other.Labels?.[OPTIONAL_DEPENDENCIES_LABEL]
+  return { ...spec, Labels: { ...Labels, ...(value !== undefined && { [OPTIONAL_DEPENDENCIES_LABEL]: value }) } }
 }
 
 /** The services that one of these dependencies names as optional, and none as required. */

@@ -7,6 +7,7 @@ import { differenceOf } from '../../api/revisions/difference.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
+import { withOptionalOf } from '../../api/stacks/depends-on.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
 import { runsPreStart } from '../specs/pre-start-warnings.ts'
@@ -71,10 +72,15 @@ export function plannedSteps(
     if (!service || !which || endedTasks(view, service, specs[at]!, which).length === 0) return one
     return { ...one, ...step(one.service, 'update'), startsAgain: which }
   }
-  if (!isUnfinished && [...removals, ...own].every(({ action }) => action === 'keep')) {
-    // No spec changes, so no job runs again.
+  const isSameWork = ({ action, service: name, runsPreStart: hasPreStart }: ReleaseStep, at: number): boolean => {
+    const service = services.get(name)
+    if (action === 'keep' || !service) return action === 'keep'
+    return !hasPreStart && !isRetried(service) && isSameSpec(service.spec, withOptionalOf(service.spec, specs[at]!))
+  }
+  if (!isUnfinished && removals.length === 0 && own.every(isSameWork)) {
+    // No service changes what it does, so no job runs again.
     const steps = own.map(withStarts)
-    return { steps, makesRelease: steps.some(({ startsAgain }) => startsAgain) }
+    return { steps, makesRelease: steps.some(({ action }) => action !== 'keep') }
   }
   const withJobs = own.map((one, at) =>
     one.action === 'keep' && isJob(specs[at]!) && !isScheduled(view, specs[at]!) ? step(one.service, 'update') : one,

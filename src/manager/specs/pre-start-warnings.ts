@@ -7,6 +7,7 @@ import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import { updateOf } from '../../api/revisions/update-of.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { withOptionalOf } from '../../api/stacks/depends-on.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { replicas } from '../tasks/service-settings.ts'
 
@@ -15,7 +16,8 @@ import { replicas } from '../tasks/service-settings.ts'
  * @param current the existing service; undefined if the service is new
  */
 export function runsPreStart(spec: ServiceSpec, current?: Service): boolean {
-  return releaseSteps(spec.Labels).length > 0 && (!current || updateOf(current, { spec }).kind !== 'scale or restart')
+  if (releaseSteps(spec.Labels).length === 0) return false
+  return !current || updateOf(current, { spec: withOptionalOf(current.spec, spec) }).kind !== 'scale or restart'
 }
 
 /** The warning for a request that writes a service without a release, such as `service update`, and so skips its `pre_start` steps. */
