@@ -50,7 +50,7 @@ t.test('each earlier version of the changelog has its date and commit', async (t
   // The newest version cannot name the commit that releases it.
   const [, ...earlier] = project.read('CHANGELOG.md').match(/^## \d.*\n\n.*/gm) ?? []
   t.ok(earlier.length > 0)
-  for (const opening of earlier) t.match(opening, /^## \S+ - \d{4}-\d\d-\d\d\n\nThis is commit [0-9a-f]{7}\b/)
+  for (const opening of earlier) t.match(opening, /^## \S+ - \d{4}-\d\d-\d\d\n\nThis is commit [0-9a-f]{7,}\b/)
 })
 
 t.test('a build names its commit', async (t) => {

@@ -53,3 +53,9 @@ t.test('ps lists a service that the file no longer has, unless --orphans=false',
   t.match(await run('compose', 'ps', '--services'), { stdout: /^app\nextra\n$/ })
   t.match(await run('compose', 'ps', '--services', '--orphans=false'), { stdout: /^app\n$/ })
 })
+
+t.test('a task that could not start has no exit code 0', async (t) => {
+  const { add, run } = await shop(t)
+  add('app', 1, statusOf('rejected'))
+  t.match(await run('compose', 'ps', '-a', '--format', '{{.State}} {{.ExitCode}}'), { stdout: /^exited 128\n$/ })
+})

@@ -102,6 +102,8 @@ t.test("a project's name without a file means the deployed project", async (t) =
   t.same(stopped(), ['tests'])
   await must('-p shop start', { COMPOSE_FILE: 'compose.yaml' })
   t.same(stopped(), ['tests'])
+  await must('-p shop -f gone.yaml ps')
+  await must('-p shop -f gone.yaml stop web')
   await must('-p shop stop')
   t.same(stopped(), ['db', 'tests', 'tools', 'web'])
   process.chdir(served.folder)
@@ -148,6 +150,12 @@ t.test("`-p shop down -v` deletes the project's volumes, but no folder's, extern
   process.chdir(served.folder)
   const own = 'anon-db.cache.1 anon-tests.tmp.work.1 data dumps reports shared taken uploads'
   t.same(await doomed('-p shop down -v'), own.split(' '))
+})
+
+t.test('`-p shop down -v` changes nothing if it cannot read which volumes the file in its folder keeps', async (t) => {
+  const { compose, left } = await shop(t)
+  t.match(await compose('-p shop down -v'), { exitCode: 1, stderr: 'KEY' })
+  t.same(left('service'), ['db', 'tests', 'tools', 'web'])
 })
 
 t.test('kill ends the one-off commands of its services, and no others', async (t) => {

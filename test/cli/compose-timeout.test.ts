@@ -97,3 +97,15 @@ t.test('an older cluster refuses a time that it cannot give, and only that', asy
   t.strictSame(stops(cluster), [])
   t.match(await up(db('user: a'), '-t', '30'), { exitCode: 0 })
 })
+
+t.test('restart goes on if somebody scales a service that waits for its turn', async (t) => {
+  const { up, served, file, running } = await virtualProject(t)
+  await up({ db: 'image: ok', web: 'image: ok, depends_on: [db]' })
+  let scaling: Promise<unknown> | undefined
+  const meanwhile = (): Promise<unknown> => (scaling ??= served.swarmctl(['service', 'scale', '-d', 'shop_web=2']))
+  t.match(await served.swarmctl(['compose', '-f', file, 'restart'], { meanwhile }), { exitCode: 0 })
+  t.strictSame(
+    running('web').map(({ spec }) => spec.ForceUpdate),
+    [1, 1],
+  )
+})

@@ -70,6 +70,6 @@ t.test('a label file has quotes and comments, and knows only earlier labels', as
     first: 'a="b c" # why\nHOME',
     second: 'd=$a$HOME',
   })
-  await up()
+  t.match(await up(), { stderr: 'second: the "HOME" variable is not set' })
   t.strictSame(container('myshop_web').Labels, { a: 'b c', d: 'b c', 'com.docker.stack.namespace': 'myshop' })
 })

@@ -103,6 +103,15 @@ t.test('no service waits for a node that is down', async (t) => {
   t.equal(at.db, 1)
 })
 
+t.test('`compose down` says which services may still run on a node that is down', async (t) => {
+  const served = await shop(t)
+  const lose = onWait(() => served.cluster.takeDown('n1'))
+  t.match(await served.swarmctl(['compose', '-p', 'shop', 'down'], lose), {
+    exitCode: 0,
+    stderr: /shop_worker may still run: node \S+ is down/,
+  })
+})
+
 /** Sends the signal to the command that starts next. tap would end the test after a real one. */
 function sender(signal: NodeJS.Signals, times = 1): RunOptions {
   const others = process.listeners(signal)

@@ -22,6 +22,8 @@ const EXCUSED: Readonly<Record<string, number>> = {
   // shell scripts that remove their own temporary folders
   'cli/commands/cluster/package/install-package.ts': 1,
   'cli/commands/cluster/rolling/host-scripts.ts': 2,
+  // a shell script that removes what the user has deleted in a watched folder
+  'cli/commands/stack/watch/task-container.ts': 1,
   // names of flags
   'cli/commands/swarm/commands.ts': 1,
   'daemon/api/cluster/swarm/swarm-routes.ts': 1,

@@ -207,13 +207,21 @@ function wholeEnvironment(map: MapNode, { lookup, size, isProject, skipsEnvFiles
 }
 
 /** Combines the labels of `label_file` and `labels`. `labels` takes precedence. In a project, a file is read as by Compose. */
-function labels(map: MapNode, { lookup, size, isProject }: LoadOptions): Dictionary | undefined {
+function labels(map: MapNode, { lookup, size, isProject, warn }: LoadOptions): Dictionary | undefined {
   const own = dictionary(map, 'labels')
   const files = itemsIn(map, 'label_file')
   if (!files) return own
   const found = new Map<string, string>()
+  const unsetIn =
+    (path: string) =>
+    (name: string): void =>
+      warn(
+        `${path}: the "${name}" variable is not set, and defaults to a blank string. To keep a $, put the value in single quotes`,
+      )
   const read = (path: string): Dictionary =>
-    isProject ? readDotEnv(path, (name) => found.get(name), size) : readEnvFile(path, lookup, size)
+    isProject
+      ? readDotEnv(path, (name) => found.get(name), size, new Map(), unsetIn(path))
+      : readEnvFile(path, lookup, size)
   for (const item of files) for (const [name, value] of located(item, () => read(textOf(item)))) found.set(name, value)
   return new Map([...found, ...(own ?? [])])
 }

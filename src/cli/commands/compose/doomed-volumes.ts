@@ -10,7 +10,6 @@ import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { anonymousVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
-import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { clusterVolumes, deployedProject } from '../up/deployed-project.ts'
 import { type FoundProject, nearProject } from '../up/find-project.ts'
@@ -39,9 +38,9 @@ export async function doomedVolumes(
   const { stack, project } = selection
   const volumes = await clusterVolumes(await context.client())
   if (!project) {
-    // A file in this folder was not asked for, so it only protects.
-    const reading = nearProject(context, flags).then((near) => near && fileVolumes(near, [], volumes))
-    return ofDeployedProject(selection, names.length > 0, (await reading.catch(ignoreCliError))?.kept ?? [])
+    // A file in this folder was not asked for, so it only protects. One that cannot be read may protect too, so it stops the command.
+    const near = await nearProject(context, flags)
+    return ofDeployedProject(selection, names.length > 0, near ? fileVolumes(near, [], volumes).kept : [])
   }
   const { named } = fileVolumes(project, names, volumes)
   const keys = names.length > 0 ? selection.keys : [...named.keys()]

@@ -11,6 +11,7 @@ import { wantsOrphansRemoved } from './remove-orphans.ts'
 import { removeVolumes, requireVolumeRights } from './remove-volumes.ts'
 import { orphanKeys, servicesToEnd } from './services.ts'
 import { stopSeconds } from './stop-seconds.ts'
+import { warnOfUnconfirmed } from './warn-of-unconfirmed.ts'
 
 export async function down(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   context.outliveSession()
@@ -33,5 +34,7 @@ export async function down(context: Context, flags: Flags, names: readonly strin
     const left = orphanKeys(selection).map((key) => scopedName(stack, key))
     context.stderr.write(`Leaving ${left.join(', ')}, which the files do not have: --remove-orphans removes them too\n`)
   }
+  // The removal waits for no node that is down. After Ctrl-C, it has named the rest itself.
+  if (!context.interrupted().aborted) await warnOfUnconfirmed(context, stack, services)
   if (isDoomed) await removeVolumes(context, isDoomed)
 }

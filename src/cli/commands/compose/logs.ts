@@ -1,6 +1,7 @@
 // `swarmctl compose logs`.
 
 import type { Context } from '../../command.ts'
+import { CliError, collectErrors } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { logsWords, orEngineCommands } from '../engine-commands.ts'
 import { logs as serviceLogs } from '../service/logs.ts'
@@ -33,6 +34,8 @@ export async function printLogs(
     const target = index ? `${Spec.Name}.${index}` : (Spec.Name ?? '')
     return serviceLogs(context, withFlags(flags, { raw }), [target], { prefixOf, stderr, isByReplica: true })
   }
-  if (flags.on('follow')) await Promise.all(services.map(print))
-  else for (const service of services) await print(service)
+  if (flags.on('follow')) return void (await Promise.all(services.map(print)))
+  // A service on a lost node must not hide the logs of the others.
+  const errors = await collectErrors(services, print)
+  if (errors.length > 0) throw new CliError([...new Set(errors)].join('\n'))
 }

@@ -24,6 +24,8 @@ type Replica = Readonly<
 > & { readonly ExitCode: number }
 
 const SHORT_ID = 12
+/** The engine's exit code for a container that could not start. With 0, a script would take a migration for completed. */
+const NOT_STARTED = 128
 
 export async function ps(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const states = statesOf(flags)
@@ -120,7 +122,8 @@ function stateOf(
 ): Pick<Replica, 'State' | 'Health' | 'Status' | 'ExitCode'> {
   const { Status, Failures } = task
   const age = humanDuration(nowMs - parseTime(Status.Timestamp ?? ''))
-  const { ExitCode = 0 } = Status.ContainerStatus ?? {}
+  const { ExitCode: own = 0 } = Status.ContainerStatus ?? {}
+  const ExitCode = Status.State === 'rejected' && own === 0 ? NOT_STARTED : own
   const other = (State: string, text: string): ReturnType<typeof stateOf> => ({
     State,
     Health: '',

@@ -43,7 +43,7 @@ export async function pull(context: Context, flags: Flags, names: readonly strin
     const { image, build, pull_policy } = model.services.get(key)!
     const name = scopedName(stack, validKey(stack, key))
     const deployed = current.find(({ Spec }) => Spec.Name === name)?.Spec
-    if (!image || (build && flags.on('ignore-buildable'))) continue
+    if (!image || ['never', 'build'].includes(pull_policy ?? '') || (build && flags.on('ignore-buildable'))) continue
     const isDeployed = deployed?.Labels?.[STACK_IMAGE_LABEL] === image
     if (policy === '' ? isKeptByFile(pull_policy, image, isDeployed) : policy === 'missing' && isDeployed) continue
     const options = { query: true, registryAuth: await registryAuth(context, image) }
@@ -68,7 +68,6 @@ export async function pull(context: Context, flags: Flags, names: readonly strin
 
 /** As in Compose, `pull_policy: missing` still pulls the tag `latest`. */
 function isKeptByFile(policy: string | undefined, image: string, isDeployed: boolean): boolean {
-  if (policy === 'never' || policy === 'build') return true
   return (
     (policy === 'missing' || policy === 'if_not_present') && isDeployed && !withDefaultTag(image).endsWith(':latest')
   )

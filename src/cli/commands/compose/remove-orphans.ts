@@ -28,5 +28,7 @@ export async function orphansToRemove(context: Context, flags: Flags): Promise<r
 /** As in Compose, orphans end first, so that a renamed service never runs twice. */
 export async function removeOrphans(context: Context, flags: Flags): Promise<void> {
   const orphans = await orphansToRemove(context, flags)
-  if (orphans.length > 0) await removeAndWait(context, await projectName(context, flags), orphans, stopSeconds(flags))
+  if (orphans.length === 0) return
+  context.stdout.write('Removing the orphans first, and waiting until they have stopped\n')
+  await removeAndWait(context, await projectName(context, flags), orphans, stopSeconds(flags))
 }

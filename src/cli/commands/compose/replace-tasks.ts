@@ -54,7 +54,10 @@ export async function replaceTasks(
       throw new CliError(text, isInterrupted ? INTERRUPTED_EXIT_CODE : 1)
     }
     const before = await tasksOf(client, stack)
-    const services = group.filter((service) => !hasOnlyNewTasks(service, old, before))
+    // The earlier groups have taken time, in which somebody may have scaled or removed a service.
+    const services = (await stackServices(client, stack)).filter(
+      (service) => group.some(({ ID }) => ID === service.ID) && !hasOnlyNewTasks(service, old, before),
+    )
     for (const service of services) await force(client, service, { ...replacement, seconds })
     const steps = services.filter((service) => isStep(all, service))
     const options = { quiet: false, timeoutMs: replacement.timeoutMs, optional }

@@ -1,12 +1,12 @@
 // `swarmctl compose restart`.
 
+import { OPTIONAL_DEPENDENCIES_LABEL } from '../../../api/stacks/depends-on.ts'
 import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { Context } from '../../command.ts'
 import { serviceNames } from '../../compose/service-names.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { stackServices } from '../stack/stack-objects.ts'
 import { sendableStopSeconds } from '../stack/stop-time.ts'
 import { givenProject } from '../up/find-project.ts'
 import { planProject } from '../up/plan-project.ts'
@@ -37,7 +37,10 @@ export async function restart(context: Context, flags: Flags, names: readonly st
   const given = withFlags(upFlags(flags), { 'resolve-image': 'changed' })
   const planned = await silentPlan(context, given, services.filter(hasMounts))
   const changesOf = ({ service }: ProjectService): readonly string[] =>
-    planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes.map(({ Path }) => Path) ?? []
+    (planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes ?? [])
+      .map(({ Path }) => Path)
+      // An older version has deployed the same file without this label.
+      .filter((path) => !path.includes(OPTIONAL_DEPENDENCIES_LABEL))
   // Secrets and configs may come from variables that this shell lacks, so only services with mounted files are deployed.
   const hasOnlyEdits = (one: ProjectService): boolean =>
     packedMounts(one.service.Spec.TaskTemplate?.ContainerSpec ?? {}).length > 0 &&
@@ -54,7 +57,7 @@ export async function restart(context: Context, flags: Flags, names: readonly st
     )
   if (planned) await warnOfEdits(context, planned, rest)
   const replacement = { purpose: 'restart', seconds, timeoutMs: 0, earlier } as const
-  await replaceTasks(context, stack, sending ? await reread(context, stack, rest) : rest, replacement)
+  await replaceTasks(context, stack, rest, replacement)
 }
 
 /** Only the files tell which dependents restart too. One of an inactive profile does not. */
@@ -66,14 +69,4 @@ async function withDependents(context: Context, flags: Flags, names: readonly st
   const all = new Set(names)
   for (const name of all) for (const other of active) if (restartsWith(other, name)) all.add(other)
   return [...all]
-}
-
-/** A release may have given the services new versions. */
-async function reread(
-  context: Context,
-  stack: string,
-  services: readonly ProjectService[],
-): Promise<readonly ProjectService[]> {
-  const all = await stackServices(await context.client(), stack)
-  return services.map(({ key, service }) => ({ key, service: all.find(({ ID }) => ID === service.ID) ?? service }))
 }

@@ -1,17 +1,17 @@
 // `swarmctl compose rm`.
 
-import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import type { Context } from '../../command.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { confirm } from '../../prompts.ts'
-import { plannedFilters, removeServices } from '../stack/stack-objects.ts'
+import { removeServices } from '../stack/stack-objects.ts'
 import { anonymousOf, type IsDoomed } from './doomed-volumes.ts'
-import { isUnconfirmed } from './is-unconfirmed.ts'
 import { removeVolumes, requireVolumeRights } from './remove-volumes.ts'
 import { servicesToEnd } from './services.ts'
 import { stopInOrder } from './stop.ts'
+import { warnOfUnconfirmed } from './warn-of-unconfirmed.ts'
 
 const RETRY = { everyMs: 1_000, withinMs: 10_000 }
 
@@ -36,21 +36,6 @@ export async function rm(context: Context, flags: Flags, names: readonly string[
         doomed,
       ),
     )
-}
-
-async function warnOfUnconfirmed(context: Context, stack: string, services: readonly ServiceJson[]): Promise<void> {
-  const client = await context.client()
-  const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
-  const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
-  for (const { ID, Spec } of services) {
-    const open = tasks.filter((task) => task.ServiceID === ID && isUnconfirmed(task, nodes))
-    for (const node of nodes.filter((one) => open.some(({ NodeID }) => NodeID === one.ID))) {
-      const who = `node ${node.Description?.Hostname ?? node.ID}${node.Status?.State === 'down' ? ' is down, and' : ''}`
-      context.stderr.write(
-        `WARNING: service ${Spec.Name} may still run: ${who} has not confirmed the end of its task\n`,
-      )
-    }
-  }
 }
 
 /** The containers of ended tasks hold a volume until their node has removed them, and no answer tells when that is. */

@@ -14,7 +14,7 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { requireVisible } from '../stack/require-visible.ts'
 import { stackServices } from '../stack/stack-objects.ts'
-import { type FoundProject, givenProject, nearProject } from '../up/find-project.ts'
+import { type FoundProject, type GivenProject, givenProject, nearProject, projectName } from '../up/find-project.ts'
 
 export interface ProjectService {
   /** without the stack's name */
@@ -36,7 +36,7 @@ export interface Selection {
   readonly keys: readonly string[]
   /** all that the stack has, with the jobs of one-off commands and steps */
   readonly all: readonly ServiceJson[]
-  /** undefined if the user has given only the project's name */
+  /** undefined if the user has given only the project's name, or the selection needs no file */
   readonly project: FoundProject | undefined
 }
 
@@ -55,9 +55,13 @@ export async function deployedServices(
   names: readonly string[],
   scope: Scope = 'active',
 ): Promise<Selection> {
-  const selection = await servicesToEnd(context, flags, names, scope)
+  const needsFiles = names.length === 0 && scope !== 'project'
+  const given = needsFiles
+    ? await givenProject(context, flags)
+    : { name: await projectName(context, flags), project: undefined }
+  const selection = await select(context, given, names, scope)
   const absent = absentNames(selection, names)
-  if (!selection.project && absent.length > 0) requireKnown(absent, await nearProject(context, flags))
+  if (absent.length > 0) requireKnown(absent, await nearProject(context, flags))
   return selection
 }
 
@@ -71,12 +75,21 @@ export async function servicesToEnd(
   names: readonly string[],
   scope: Scope = 'active',
 ): Promise<Selection> {
-  const { name: stack, project } = await givenProject(context, flags)
+  const selection = await select(context, await givenProject(context, flags), names, scope)
+  const absent = absentNames(selection, names)
+  if (selection.project && absent.length > 0) requireKnown(absent, selection.project)
+  return selection
+}
+
+async function select(
+  context: Context,
+  { name: stack, project }: GivenProject,
+  names: readonly string[],
+  scope: Scope,
+): Promise<Selection> {
   const client = await context.client()
   const all = await stackServices(client, stack)
   if (all.length === 0) await requireVisible(client, stack)
-  const absent = absentNames({ stack, all }, names)
-  if (project && absent.length > 0) requireKnown(absent, project)
   const meant =
     names.length > 0 ? names : project && scope !== 'project' ? namesOf(project, scope) : deployedKeys(stack, all)
   const keys = [...new Set(meant.map((name) => validKey(stack, name)))].sort(compareText)
@@ -105,7 +118,7 @@ function deployedKeys(stack: string, all: readonly ServiceJson[]): readonly stri
   return [...new Set(names.map((name) => name.slice(stack.length + 1)))].sort(compareText)
 }
 
-function absentNames({ stack, all }: Pick<Selection, 'stack' | 'all'>, names: readonly string[]): readonly string[] {
+function absentNames({ stack, all }: Selection, names: readonly string[]): readonly string[] {
   const deployed = deployedKeys(stack, all)
   return names.filter((name) => !deployed.includes(validKey(stack, name)))
 }
