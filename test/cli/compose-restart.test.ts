@@ -1,6 +1,7 @@
 // Which services `compose restart` and `up --force-recreate` replace, and in which order.
 
 import t from 'tap'
+import { variants } from '../support/soak.ts'
 import { completes, stepProject } from './step-project.ts'
 
 const UP = ['up', '-d', '--pull', 'never']
@@ -28,13 +29,13 @@ t.test('up ends after a restart, although its login has cleared the status of th
   t.same(starts(story()), ['migrate', 'web', 'web'])
 })
 
-for (const words of [['migrate'], ['--force-recreate', 'migrate'], ['--force-recreate']]) {
+for (const words of variants([['migrate'], ['--force-recreate', 'migrate'], ['--force-recreate']])) {
   t.test(`up ${words.join(' ')} runs a changed one-shot service once, and starts a stopped server once`, async (t) => {
     const { compose, write, story } = await stepProject(t, MIGRATED)
     await compose('stop')
     write({ ...MIGRATED, migrate: 'image: "ok:exit-200", restart: "no"' })
     t.match(await compose(...UP, ...words), { exitCode: 0 })
-    t.same(starts(story()), words.includes('migrate') ? ['migrate'] : ['migrate', 'web'])
+    t.same(starts(story()), words.at(-1) === 'migrate' ? ['migrate'] : ['migrate', 'web'])
   })
 }
 

@@ -9,6 +9,7 @@ import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { ask } from '../support/api-client.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
+import { variants } from '../support/soak.ts'
 import type { Ran } from './compose-run.ts'
 
 const OK = 'image: ok, pull_policy: never'
@@ -127,15 +128,17 @@ t.test("down leaves another file's services with what they use, until --remove-o
   t.same([left('service'), left('network'), left('secret')], [[], [], []])
 })
 
-for (const [line, volumes] of Object.entries({
-  '-f test.yaml rm -sfv': ['anon-tests.tmp.work.1'],
-  '-f test.yaml down -v': ['anon-tests.tmp.work.1', 'reports'],
-  'down -v': ['anon-db.cache.1', 'data', 'uploads'],
-  'down -v --remove-orphans': ['anon-db.cache.1', 'data', 'shared', 'uploads'],
-  'down -v web': ['uploads'],
-  'down -v tools': ['dumps'],
-  '-p shop down -v db tests': ['anon-db.cache.1', 'anon-tests.tmp.work.1', 'reports', 'shared'],
-}))
+for (const [line, volumes] of variants(
+  Object.entries({
+    '-f test.yaml down -v': ['anon-tests.tmp.work.1', 'reports'],
+    '-f test.yaml rm -sfv': ['anon-tests.tmp.work.1'],
+    'down -v': ['anon-db.cache.1', 'data', 'uploads'],
+    'down -v --remove-orphans': ['anon-db.cache.1', 'data', 'shared', 'uploads'],
+    'down -v web': ['uploads'],
+    'down -v tools': ['dumps'],
+    '-p shop down -v db tests': ['anon-db.cache.1', 'anon-tests.tmp.work.1', 'reports', 'shared'],
+  }),
+))
   t.test(`\`${line}\` deletes ${volumes.join(', ')}`, async (t) => {
     t.same(await (await shop(t)).doomed(line), volumes)
   })

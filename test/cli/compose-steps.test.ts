@@ -2,6 +2,7 @@
 
 import t, { type Test } from 'tap'
 import { ask } from '../support/api-client.ts'
+import { variants } from '../support/soak.ts'
 import { stepProject, withServerStep } from './step-project.ts'
 
 const UP = ['up', '-d', '--pull', 'never']
@@ -17,13 +18,13 @@ async function inGap(test: Test, image = 'ok:exit-20000') {
   return project
 }
 
-for (const words of [
+for (const words of variants([
   [...UP, 'init'],
   [...UP, '--force-recreate'],
   [...UP, '--force-recreate', 'init'],
   ['restart'],
   ['restart', 'init'],
-]) {
+])) {
   t.test(`${words.join(' ')} stops the database for the step, says so, and ends when it is back`, async (t) => {
     const { compose, story, running } = await stepProject(t, withServerStep('ok:exit-9000'))
     t.match(await compose(...words), { exitCode: 0, stderr: 'shop_init: shop_db stops while the step runs' })
@@ -39,7 +40,7 @@ t.test('a step that fails when it runs again fails the command, which waits for 
   t.same(running(), ['db'])
 })
 
-for (const names of [[], ['db'], ['init']]) {
+for (const names of variants([[], ['db'], ['init']])) {
   t.test(`stop ${names.join()} lets the step end, and start does not repeat it`, async (t) => {
     const { compose, story, running } = await inGap(t)
     t.match(await compose('stop', '-t', '1', ...names), { exitCode: 0, stderr: /Waiting for the step shop_init/ })
@@ -61,7 +62,12 @@ t.test('after kill, no command starts the database on the half-done step, and th
   t.same([story(), running()], [[...CUT, ...GAP.slice(1)], ['db']])
 })
 
-for (const commands of [[['restart']], [['start', 'init'], ['start']], [[...UP, 'db']], [[...UP, 'init'], ['start']]]) {
+for (const commands of variants([
+  [['restart']],
+  [['start', 'init'], ['start']],
+  [[...UP, 'db']],
+  [[...UP, 'init'], ['start']],
+])) {
   t.test(`after kill, ${commands.map((words) => words.join(' ')).join(' and ')} runs the step first`, async (t) => {
     const { compose, story, running } = await inGap(t)
     await compose('kill')

@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
+import { variants } from '../support/soak.ts'
 import { virtualProject } from './virtual-project.ts'
 
 const WARNING = /Warning: optional dependency shop_search: /
@@ -19,7 +20,7 @@ const FAILURES = [
   ['does not complete', 'completed_successfully', 'image: "crash-500", restart: "no"'],
 ] as const
 
-for (const [what, condition, search] of FAILURES)
+for (const [what, condition, search] of variants(FAILURES))
   t.test(`up starts and updates a service whose optional dependency ${what}`, async (t) => {
     const { up, running } = await virtualProject(t)
     t.match(await up({ search, web: web(condition) }), { exitCode: 0, stderr: WARNING })
