@@ -18,6 +18,8 @@ export type Remedy =
   | { readonly kind: 'command'; readonly side: keyof Both<unknown>; readonly command: Command }
   /** Compose's volume gets the files that ours has. */
   | { readonly kind: 'copy'; readonly volume: string }
+  /** Likewise for a named volume that Compose has deleted. */
+  | { readonly kind: 'restore'; readonly volume: string }
 
 const NONE: Remedy = { kind: 'none' }
 
@@ -80,13 +82,14 @@ export function failedJob({ fact, of, swarmctl }: Mismatch, step: Step): Remedy 
   return isKept(step, of) ? NONE : undefined
 }
 
-/** Compose has updated them, so we do that with `up`. */
+/** Compose has updated them, so we do that with `up`. Unlike its `up`, its `run` has given them empty anonymous volumes. */
 export function changedDependency({ fact, of }: Mismatch, step: Step): Remedy | undefined {
   const { project, command } = step
   const changed = servicesOf(project, command.files).filter(({ name }) => isReplaced(step, name))
   const isOfChanged = changed.some(({ name, volumes }) => name === of || volumes.includes(of))
   if (command.verb !== 'run' || !isOfChanged || (fact !== 'starts' && fact !== 'volume')) return undefined
   const names = changed.map(({ name }) => name)
+  if (fact === 'volume' && names.includes(of)) return { kind: 'copy', volume: of }
   return {
     kind: 'command',
     side: 'swarmctl',
@@ -112,6 +115,19 @@ export function deletedLeftover(
   const isMeant = names.length > 0 ? names.includes(of) : isActive(project, command, of)
   const deletes = flags.includes('--volumes') && (verb === 'down' || hadContainer)
   return deletes && isMeant ? { kind: 'copy', volume: of } : undefined
+}
+
+export function sharedVolume(
+  { fact, of, compose }: Mismatch,
+  { project, command, before, after }: Step,
+): Remedy | undefined {
+  const { verb, files, flags, names } = command
+  if (verb !== 'down' || names.length === 0 || !flags.includes('--volumes') || fact !== 'volume') return undefined
+  const isOfOther = servicesOf(project, files).some(
+    ({ name, volumes }) => !names.includes(name) && volumes.includes(of),
+  )
+  const isIntact = after.swarmctl.volumes[of]!.join() === before.swarmctl.volumes[of]!.join()
+  return compose === '' && isOfOther && isIntact ? { kind: 'restore', volume: of } : undefined
 }
 
 /** Compose has started the rest, so we start those too. */

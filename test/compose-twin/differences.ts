@@ -19,6 +19,7 @@ import {
   type Remedy,
   remainingDependent,
   type Step,
+  sharedVolume,
   unknownDependent,
   untouchedDependent,
 } from './allowances.ts'
@@ -106,6 +107,12 @@ export const DIFFERENCES: readonly Difference[] = [
     allows: remainingDependent,
   },
   {
+    commands: ['down'],
+    text: 'With names, `-v` keeps each volume that another active service of the files mounts. Compose deletes it if that service has no container',
+    reason: '`-v` must not delete the data of a service that you have not named',
+    allows: sharedVolume,
+  },
+  {
     commands: ['stop', 'ps', 'logs'],
     text: "With a project's name alone, they refuse the name of a service that is not deployed",
     reason: 'A backup script must not go on after a typo in `stop`',
@@ -170,7 +177,8 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     commands: ['run'],
     text: 'It deploys the dependencies that are missing, and updates none that has changed',
-    reason: 'A one-off command, such as a nightly backup, must not replace the database',
+    reason:
+      'A one-off command, such as a nightly backup, must not replace the database. Compose even empties its anonymous volumes then',
     allows: changedDependency,
   },
   {

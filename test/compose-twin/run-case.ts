@@ -83,7 +83,10 @@ async function remedied(sides: Both<Side>, remedies: readonly Remedy[]): Promise
   for (const remedy of remedies) if (remedy.kind === 'command') await sides[remedy.side].run(remedy.command)
   const { volumes } = await sides.swarmctl.look()
   await sides.compose.look()
-  for (const remedy of remedies) if (remedy.kind === 'copy') sides.compose.fill(remedy.volume, volumes[remedy.volume]!)
+  for (const remedy of remedies) {
+    if (remedy.kind === 'restore') await sides.compose.createVolume(remedy.volume)
+    if ('volume' in remedy) sides.compose.fill(remedy.volume, volumes[remedy.volume]!)
+  }
   const facts = await onBoth(async (side) => ({ ...(await sides[side].look()), code: 0 }))
   const left = mismatches(facts)
   if (left.length > 0) throw new Unexplained(left, 'after the remedy of an allowed difference, ')

@@ -106,6 +106,14 @@ export abstract class Side {
     for (const file of files) writeFileSync(join(this.#folderOf(volume), file), '')
   }
 
+  /** Creates a named volume as Compose would. */
+  async createVolume(key: string): Promise<void> {
+    const Labels = { 'com.docker.compose.project': this.name, 'com.docker.compose.volume': key }
+    const request = { method: 'POST', path: '/volumes/create', body: { Name: `${this.name}_${key}`, Labels } }
+    const { status, body } = await callApi(this.host.paths.engineSocket, request)
+    if (status !== 201) throw new Error(`the volume ${key} was not created: ${status} ${body}`)
+  }
+
   protected containers(label: string): Promise<readonly Container[]> {
     return get(this.host.paths.engineSocket, `/containers/json?all=1&${labelled(`${label}=${this.name}`)}`)
   }
