@@ -151,6 +151,8 @@ export const LEVELS = {
   optionalDependencies: 18,
   /** An older node would send the kept logs of all replicas and versions. */
   replicaLogs: 18,
+  /** An older manager does not tell clients which slots return after `compose start`. */
+  returningSlots: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -60,6 +60,14 @@ t.test('a dependency that only becomes optional runs no step and no job again', 
   t.ok(cluster.store.byName('service', 'shop_web')?.spec.Labels?.['io.swarmctl.optional-dependencies'])
 })
 
+t.test('start does not wait for a failed migration that no service awaits any more', async (t) => {
+  const { up, compose } = await virtualProject(t)
+  await up({ search: 'image: "crash-500", restart: "no"', web: web('completed_successfully') })
+  await up({ web: 'image: ok' })
+  await compose('stop', 'search', 'web')
+  t.match(await compose('start', 'search', 'web'), { exitCode: 0 })
+})
+
 t.test('a slow optional dependency is awaited, also in an update', async (t) => {
   const { up, cluster } = await virtualProject(t)
   for (const user of ['user: a', 'user: b']) {

@@ -54,6 +54,14 @@ export function completedJob({ fact, of, swarmctl }: Mismatch, step: Step): Reme
   return !isAsked && isKept(step, of) ? NONE : undefined
 }
 
+export function droppedRerun({ fact, of, swarmctl }: Mismatch, step: Step): Remedy | undefined {
+  const { command, after } = step
+  if (command.verb !== 'up' || after.swarmctl.code !== 1 || !hasFlopped(step, after.swarmctl)) return undefined
+  if (fact !== 'starts' || swarmctl !== '' || !step.before.swarmctl.services[of]?.exists) return undefined
+  const isForced = command.flags.includes('--force-recreate')
+  return isForced || (roleOf(step, of) === 'job' && command.names.includes(of) && isKept(step, of)) ? NONE : undefined
+}
+
 export function untouchedDependent({ fact, of, swarmctl }: Mismatch, step: Step): Remedy | undefined {
   const { project, command, before } = step
   if (fact !== 'starts' || swarmctl !== '' || !['up', 'run'].includes(command.verb)) return undefined

@@ -6,6 +6,7 @@ import {
   changedDependency,
   completedJob,
   deletedLeftover,
+  droppedRerun,
   endedService,
   failedJob,
   failedService,
@@ -50,6 +51,12 @@ export const DIFFERENCES: readonly Difference[] = [
     text: 'A one-shot service that has completed runs again only if it has changed, or if `up` names it or has `--force-recreate`',
     reason: 'A migration or a restore must not run because its neighbours start',
     allows: completedJob,
+  },
+  {
+    commands: ['up'],
+    text: 'It first deploys what has changed. Only if that succeeds does it run a named one-shot service again, or replace unchanged containers for `--force-recreate`',
+    reason: 'A failed release must not take the healthy services with it',
+    allows: droppedRerun,
   },
   {
     commands: ['up', 'run'],

@@ -104,6 +104,8 @@ export interface TaskJson extends ObjectJson {
   readonly TurnAt?: string
   readonly AfterLostNode?: true
   readonly RetriedElsewhere?: true
+  /** Its slot gets a new task when the stopped service is started. From feature level 18 on. */
+  readonly StoppedWithService?: true
   /** The services that stop for this step. `IsCut`: it was killed before its end. */
   readonly ServerStep?: { readonly Stops: readonly string[]; readonly IsCut?: true }
   /** only while the task outlives its service; the labels are those from the task's creation */

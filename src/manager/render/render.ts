@@ -231,6 +231,7 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
     ...(stored.failures && stored.placement ? { PlacedAt: stored.placement.at } : {}),
     ...(stored.turnAt && { TurnAt: stored.turnAt }),
     ...(stored.isRetriedElsewhere && { RetriedElsewhere: true as const }),
+    ...(stored.isStoppedWithService && { StoppedWithService: true as const }),
     ...(stored.serverStep?.stops.length && {
       ServerStep: { Stops: stored.serverStep.stops, ...(stored.serverStep.isCut && { IsCut: true as const }) },
     }),

@@ -1,14 +1,17 @@
 // `swarmctl compose start`.
 
-import type { ServiceJson } from '../../../api/responses/docker-json.ts'
+import { LEVELS } from '../../../api/feature-levels.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { networkOwnerName } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { type Dependency, dependenciesOf, onlyOptional } from '../../../api/stacks/depends-on.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { featureLevel } from '../stack/feature-level.ts'
 import { neededServices } from '../stack/remove-in-order.ts'
 import { setRunning } from '../stack/set-running.ts'
 import { stackServices } from '../stack/stack-objects.ts'
@@ -16,7 +19,7 @@ import { awaitWithSteps, isStep } from './await-steps.ts'
 import { cutSteps, refuseHalfDoneData } from './cut-steps.ts'
 import { inCluster } from './in-cluster.ts'
 import { isStillDue } from './is-still-due.ts'
-import { pastTasks } from './past-tasks.ts'
+import { lastTasks, pastTasks } from './past-tasks.ts'
 import { deployedServices } from './services.ts'
 import { nodesOf, readStarted, tasksOf } from './started-reading.ts'
 import { nameUnsentEdits } from './unsent-edits.ts'
@@ -84,8 +87,9 @@ async function startStopped(
   // The managers keep the order, so all services start even if this command is cut short.
   for (const service of stopped) await setRunning(client, service, 'start')
   const steps = stopped.filter((service) => cut.some(({ step }) => step === service))
+  const failed = await failedMigrations(client, stopped, before)
   const servers = awaited
-    .filter((service) => !service.JobStatus && !isStep(all, service))
+    .filter((service) => !service.JobStatus && !isStep(all, service) && !failed.includes(service))
     .filter((service) => service.StoppedAt || isStillDue(service, before, nodes, context.clock.wallMs()))
   const past = pastTasks(before.filter(({ ServiceID }) => stopped.some(({ ID }) => ID === ServiceID)))
   const optional =
@@ -95,6 +99,21 @@ async function startStopped(
     { stack, services: [...steps, ...servers], steps, before },
     { ...options, optional, read: () => readStarted(client, stack, stopped, past) },
   )
+}
+
+/** The managers repeat no failed migration. They know one from its release too, when no deployed service awaits it any more. */
+async function failedMigrations(
+  client: ApiClient,
+  stopped: readonly ServiceJson[],
+  tasks: readonly TaskJson[],
+): Promise<readonly ServiceJson[]> {
+  const staysFailed = ({ Status: { State }, StoppedWithService }: TaskJson): boolean =>
+    !StoppedWithService && (State === 'failed' || State === 'rejected')
+  const found = stopped.filter(({ ID }) => {
+    const last = lastTasks(tasks.filter(({ ServiceID }) => ServiceID === ID))
+    return last.length > 0 && last.every(staysFailed)
+  })
+  return found.length > 0 && (await featureLevel(client)) >= LEVELS.returningSlots ? found : []
 }
 
 function dependenciesFirst(all: readonly ServiceJson[], names: readonly string[]): readonly ServiceJson[] {
