@@ -68,6 +68,16 @@ t.test('start does not wait for a failed migration that no service awaits any mo
   t.match(await compose('start', 'search', 'web'), { exitCode: 0 })
 })
 
+t.test('start leaves an optional dependency of an inactive profile stopped', async (t) => {
+  const { write, compose, running } = await virtualProject(t)
+  write({ search: 'image: ok, profiles: [debug]', web: web('started') })
+  for (const words of ['up -d --pull=never', 'stop']) await compose('--profile', 'debug', ...words.split(' '))
+  for (const names of [[], ['web']]) t.match(await compose('start', ...names), { exitCode: 0 })
+  t.strictSame([running('web').length, running('search').length], [1, 0])
+  await compose('--profile', 'debug', 'start', 'web')
+  t.equal(running('search').length, 1)
+})
+
 t.test('a slow optional dependency is awaited, also in an update', async (t) => {
   const { up, cluster } = await virtualProject(t)
   for (const user of ['user: a', 'user: b']) {

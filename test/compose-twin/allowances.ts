@@ -15,7 +15,13 @@ export interface Step {
 /** What makes both sides equal again, so that the comparison can go on. */
 export type Remedy =
   | { readonly kind: 'none' }
-  | { readonly kind: 'command'; readonly side: keyof Both<unknown>; readonly command: Command }
+  /** `volume` is then copied. */
+  | {
+      readonly kind: 'command'
+      readonly side: keyof Both<unknown>
+      readonly command: Command
+      readonly volume?: string
+    }
   /** Compose's volume gets the files that ours has. */
   | { readonly kind: 'copy'; readonly volume: string }
   /** Likewise for a named volume that Compose has deleted. */
@@ -38,7 +44,11 @@ export function foreignName(_: Mismatch, { project, command, before, after }: St
   const areDeployed = lacking.length > 0 && lacking.every((name) => before.swarmctl.services[name]!.exists)
   const isRefused = files.length > 0 && after.compose.code === 1 && after.swarmctl.code === 0
   if (verb === 'up' || verb === 'run' || !areDeployed || !isRefused) return undefined
-  return { kind: 'command', side: 'compose', command: { ...command, files: FILES } }
+  // As in `endedService`, our `rm` leaves a service that has ended by itself.
+  const taken = names.filter((name) => verb !== 'rm' || !after.swarmctl.services[name]!.exists)
+  return taken.length > 0
+    ? { kind: 'command', side: 'compose', command: { ...command, files: FILES, names: taken } }
+    : NONE
 }
 
 export function failedService({ fact, compose, swarmctl }: Mismatch, step: Step): Remedy | undefined {
@@ -191,10 +201,13 @@ export function endedService({ fact, of }: Mismatch, step: Step): Remedy | undef
   const isPlain = command.verb === 'rm' && !command.flags.includes('--stop')
   const hasEnded = ours?.exists && !ours.isStopped && roleOf(step, of) !== 'server'
   if (!isPlain || !hasEnded || after.compose.services[of]?.exists || fact === 'starts') return undefined
+  // As in `deletedLeftover`.
+  const isLeftOver = command.flags.includes('--volumes') && (after.compose.volumes[of]?.length ?? 0) > 0
   return {
     kind: 'command',
     side: 'swarmctl',
     command: { ...command, flags: [...command.flags, '--stop'], names: [of] },
+    ...(isLeftOver && { volume: of }),
   }
 }
 

@@ -85,7 +85,8 @@ async function remedied(sides: Both<Side>, remedies: readonly Remedy[]): Promise
   await sides.compose.look()
   for (const remedy of remedies) {
     if (remedy.kind === 'restore') await sides.compose.createVolume(remedy.volume)
-    if ('volume' in remedy) sides.compose.fill(remedy.volume, volumes[remedy.volume]!)
+    if (remedy.kind !== 'none' && remedy.volume !== undefined)
+      sides.compose.fill(remedy.volume, volumes[remedy.volume]!)
   }
   const facts = await onBoth(async (side) => ({ ...(await sides[side].look()), code: 0 }))
   const left = mismatches(facts)

@@ -11,7 +11,7 @@ import { StackSize } from './stack-size.ts'
 const KEYS = ['profiles', 'extends', 'depends_on', 'links']
 
 export interface ServiceNames {
-  /** the services without profiles, or with an active one */
+  /** the services without profiles, or with an active one. The profiles of `LoadSettings.services` are active. */
   readonly active: readonly string[]
   readonly all: readonly string[]
   /** Whether a restart of `dependency` restarts `name` too. As in Compose, `links` imply `restart: true`. */
@@ -40,7 +40,11 @@ export function serviceNames(files: readonly ComposeFile[], settings: LoadSettin
     return (service && texts(service, 'links'))?.some((link) => link.split(':')[0] === dependency) === true
   }
   const namesIn = (tree: MapNode): readonly string[] => [...(mapIn(tree, 'services')?.entries.keys() ?? [])]
-  return { active: namesIn(selectServices(root, activeProfiles(lookup)).root), all: namesIn(root), restartsWith }
+  return {
+    active: namesIn(selectServices(root, activeProfiles(lookup), settings.services).root),
+    all: namesIn(root),
+    restartsWith,
+  }
 }
 
 function pruned(root: MapNode): MapNode {

@@ -115,7 +115,9 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
   for (const text of warnings) context.stderr.write(`${text}\n`)
   if (!flags.on('no-deps')) {
     const { Spec } = planned.prepared.desired.services[0]!
-    await withHeldOutput(context, isWatched, (aside) => startDependencies(aside, planned.project.name, Spec))
+    await withHeldOutput(context, isWatched, (aside) =>
+      startDependencies(aside, flags, planned.project.name, name, Spec),
+    )
     await awaitCompletions(context, Spec)
   }
   const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!

@@ -12,13 +12,13 @@ import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { featureLevel } from '../stack/feature-level.ts'
-import { neededServices } from '../stack/remove-in-order.ts'
 import { setRunning } from '../stack/set-running.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { awaitWithSteps, isStep } from './await-steps.ts'
 import { cutSteps, refuseHalfDoneData } from './cut-steps.ts'
 import { inCluster } from './in-cluster.ts'
 import { isStillDue } from './is-still-due.ts'
+import { neededToStart } from './needed-to-start.ts'
 import { lastTasks, pastTasks } from './past-tasks.ts'
 import { deployedServices } from './services.ts'
 import { nodesOf, readStarted, tasksOf } from './started-reading.ts'
@@ -45,7 +45,7 @@ export async function start(context: Context, flags: Flags, names: readonly stri
   // A rollback may have moved a stopped service out of the cluster.
   const startable = services.flatMap((one) => (one.service.StoppedAt ? one : inCluster(context, [one])))
   const named = startable.map(({ service }) => service.Spec.Name ?? '')
-  const needed = dependenciesFirst(all, named)
+  const needed = await neededToStart(context, flags, { all, names: named, given: names })
   await nameUnsentEdits(
     context,
     flags,
@@ -56,27 +56,33 @@ export async function start(context: Context, flags: Flags, names: readonly stri
   // As under Compose, standard output stays empty.
   const aside = Object.create(context, { stdout: { value: context.stderr } }) as Context
   const needs = flags.on('wait') ? 'strict' : []
-  await startStopped(aside, stack, named, { quiet: false, timeoutMs: seconds * 1000, awaits: 'all', needs })
+  await startStopped(aside, stack, { all, needed }, { quiet: false, timeoutMs: seconds * 1000, awaits: 'all', needs })
 }
 
 /** For `compose run`, which starts them under Compose too. */
-export async function startDependencies(context: Context, stack: string, { Labels }: ServiceSpec): Promise<void> {
+export async function startDependencies(
+  context: Context,
+  flags: Flags,
+  stack: string,
+  given: string,
+  { Labels }: ServiceSpec,
+): Promise<void> {
   const needs = dependenciesOf(Labels)
   const names = [...needs.map(({ service }) => service), networkOwnerName(Labels)].filter((name) => name !== undefined)
-  if (names.length > 0)
-    await startStopped(context, stack, names, { quiet: true, timeoutMs: 0, awaits: 'stopped', needs })
+  if (names.length === 0) return
+  const all = await stackServices(await context.client(), stack)
+  const needed = await neededToStart(context, flags, { all, names, given: [given] })
+  await startStopped(context, stack, { all, needed }, { quiet: true, timeoutMs: 0, awaits: 'stopped', needs })
 }
 
-/** Starts those of these services and of their dependencies that are stopped, and waits until they run. */
+/** Starts those of the needed services that are stopped, and waits until they run. */
 async function startStopped(
   context: Context,
   stack: string,
-  names: readonly string[],
+  { all, needed }: Readonly<Record<'all' | 'needed', readonly ServiceJson[]>>,
   { awaits, needs, ...options }: StartOptions,
 ): Promise<void> {
   const client = await context.client()
-  const all = await stackServices(client, stack)
-  const needed = dependenciesFirst(all, names)
   const stopped = needed.filter(({ StoppedAt }) => StoppedAt)
   const awaited = awaits === 'all' ? needed : stopped
   if (awaited.length === 0) return
@@ -114,16 +120,4 @@ async function failedMigrations(
     return last.length > 0 && last.every(staysFailed)
   })
   return found.length > 0 && (await featureLevel(client)) >= LEVELS.returningSlots ? found : []
-}
-
-function dependenciesFirst(all: readonly ServiceJson[], names: readonly string[]): readonly ServiceJson[] {
-  const needs = neededServices(all)
-  const ordered = new Set<ServiceJson>()
-  const add = (service: ServiceJson): void => {
-    if (ordered.has(service)) return
-    for (const needed of needs(service)) add(needed)
-    ordered.add(service)
-  }
-  for (const service of all) if (names.includes(service.Spec.Name ?? '')) add(service)
-  return [...ordered]
 }
