@@ -53,7 +53,8 @@ export function resolveAddress(
   config: DockerConfig,
   unnamed: string = SWARMD_SOCKET,
 ): Address {
-  const hosts = flags.list('host')
+  // A suggested command has the user's -H, and an alias may add the same again.
+  const hosts = [...new Set(flags.list('host'))]
   const named = flags.maybe('context')
   if (named !== undefined && hosts.length > 0) {
     throw new CliError('conflicting options: either specify --host or --context, not both')

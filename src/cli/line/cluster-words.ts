@@ -6,7 +6,7 @@ export function clusterWords(globals: Flags): readonly string[] {
     names.flatMap((name) => (globals.changed(name) ? [`--${name}`, globals.text(name)] : []))
   return [
     ...valued(['config', 'context']),
-    ...globals.list('host').flatMap((host) => ['-H', withoutPassword(host)]),
+    ...[...new Set(globals.list('host'))].flatMap((host) => ['-H', withoutPassword(host)]),
     ...['tls', 'tlsverify']
       .filter((name) => globals.changed(name))
       .map((name) => (globals.on(name) ? `--${name}` : `--${name}=false`)),

@@ -114,7 +114,7 @@ t.test('a forgotten --take-volumes or -p is named, and can be made up for', OPTI
   )
   t.match(await user.attempt('swarmctl compose up -d --take-volumes'), {
     code: 1,
-    stderr: /late_rows\. First run `swarmctl down`/,
+    stderr: /late_rows\. First run `swarmctl -H \S+ down`/,
   })
   await user.type('swarmctl down; swarmctl compose up -d --take-volumes')
   t.match(await user.type('swarmctl compose up -d --take-volumes'), /is unchanged/)
