@@ -149,6 +149,11 @@ t.test('a failed deployment and the status name commands for their cluster', asy
   }
 })
 
+t.test('a pasted command works behind an alias that has the same -H, and names it once', async (t) => {
+  const host = ['-H', `unix://${(await serveApi(t)).socket}`]
+  t.match(await swarmctl([...host, ...host, 'node', 'ls'], {}), { stderr: `"swarmctl ${host.join(' ')} swarm init"` })
+})
+
 t.test('a daemon that is in no swarm is the one to join or begin one', async (t) => {
   const { socket } = await serveApi(t)
   t.match(await swarmctl(['-H', `unix://${socket}`, 'node', 'ls'], {}), {

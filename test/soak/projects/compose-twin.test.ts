@@ -387,7 +387,6 @@ const FLAGS = `${HELPERS}
   $UP --wait --wait-timeout 300 --scale web=2 >&2
   echo second > text; say 'without --build' replaces app; say built $COMPOSE exec --no-tty app cat /text
   say 'with --build' replaces --build app; say built $COMPOSE exec --no-tty app cat /text
-  say 'a quiet build' eval '$UP --build --quiet-build app 2>&1 | grep -c "Step "'
   say forced replaces --force-recreate app
   STAGE=next say 'left alone' replaces --no-recreate app
   echo third > text; say run $COMPOSE run --rm --build --no-tty --user 70 --workdir /etc --env A=b app sh -c 'cat /text; id -u; pwd; echo $A' | grep -o 'third.*'
@@ -418,7 +417,6 @@ t.test('and so does one of their flags', LONG, async (t) => {
     'without an image: 1',
     'without --build: no',
     'built: second',
-    'a quiet build: 0',
     'forced: yes',
     'left alone: no',
     'third 70 /etc b',
@@ -429,6 +427,10 @@ t.test('and so does one of their flags', LONG, async (t) => {
     'ended: once 0',
     'without the orphan: app web (',
   ])
+  // With the classic builder, Compose prints the steps anyway.
+  const build = ['compose', 'up', '--detach', '--pull', 'never', '--build']
+  t.match(await project.attempt('swarmctl', [...build, 'app']), { code: 0, stderr: 'Step ' })
+  t.match(await project.attempt('swarmctl', [...build, '--quiet-build', 'app']), { code: 0, stderr: /^(?!.*Step )/s })
 })
 
 const DEPLOY_SCRIPT = `${HELPERS}
