@@ -24,7 +24,8 @@ const OPEN: PastFailure = { ...FOUND, verdict: 'open', harm: 'restart or wait', 
 const LOSS: PastFailure = { ...OPEN, seed: 8, harm: 'data loss', why: 'It is gone.' }
 
 t.test('the recorded failures can be read, and name kinds that exist', async (t) => {
-  const unknown = readPastFailures().filter(({ kind }) => kind !== 'case' && !Object.hasOwn(SIMULATORS, kind))
+  const known = ['case', 'compose', ...Object.keys(SIMULATORS)]
+  const unknown = readPastFailures().filter(({ kind }) => !known.includes(kind))
   t.same(unknown, [])
 })
 
