@@ -36,6 +36,9 @@ const SELINUX_LABEL = '--filter=-x security.selinux'
 /** rsync's "remote shell", which only connects rsync to descriptor 3. */
 const SHELL = `sh -c 'exec 4<&0; cat <&4 >&3 2>/dev/null & exec cat <&3' sh`
 
+/** The bytes, the percentage and the rest of the line. From 3.5.2 on, rsync prints the unit `B`. */
+const PROGRESS_LINE = /\r\s*(\d+)B?\s+(\d+)%([^\r]*)/g
+
 /** @throws {CodedError} if rsync is missing or too old */
 export async function rsyncVersion(): Promise<string> {
   const version = /version v?(\d+\.\d+\.\d+)/.exec(await runProgram('rsync', ['--version']))?.[1] ?? '0'
@@ -116,13 +119,20 @@ export async function receiveTree(
   child.once('exit', () => socket.destroy())
   let percent = -1
   child.stdout.on('data', (chunk: Buffer) => {
-    const last = [...chunk.toString('latin1').matchAll(/\r\s*(\d+)\s+(\d+)%([^\r]*)/g)].at(-1)
+    const last = lastProgress(chunk.toString('latin1'))
     // rsync prints a progress line each second, and one with `xfr` after each file. The latter is skipped unless the percentage is new.
-    if (!last || (Number(last[2]) === percent && last[3]?.includes('xfr'))) return
-    percent = Number(last[2])
-    onProgress({ bytes: Number(last[1]), percent })
+    if (!last || (last.percent === percent && last.endsFile)) return
+    percent = last.percent
+    onProgress({ bytes: last.bytes, percent })
   })
   await ended
+}
+
+export function lastProgress(output: string): (Progress & { readonly endsFile: boolean }) | undefined {
+  const [, bytes, percent, rest] = [...output.matchAll(PROGRESS_LINE)].at(-1) ?? []
+  return rest === undefined
+    ? undefined
+    : { bytes: Number(bytes), percent: Number(percent), endsFile: rest.includes('xfr') }
 }
 
 /** The filter rule that makes rsync skip this path. Backslashes escape only in a pattern with a wildcard, so other paths stay unescaped. */
