@@ -97,7 +97,7 @@ t.test(
       Name: 'db',
       Labels,
       Mode: { Replicated: { Replicas: 0 } },
-      TaskTemplate: { Networks: [{ Target: 'net' }] },
+      TaskTemplate: { ContainerSpec: { Hostname: 'pg-{{.Task.Slot}}' }, Networks: [{ Target: 'net' }] },
     }
     const networks = [overlay('ingress', '100.64.0.0/11', { Ingress: true }), overlay('net', '10.0.1.0/24', {}, 4097)]
     const client = attached('t2', 'n1', { net: ['10.0.1.4/24'] }, { serviceId: 's2' })
@@ -113,13 +113,15 @@ t.test(
       const { ports, subnets } = services.get('s1/ingress')?.externalRoutes ?? {}
       return [
         services.get('s1/net')?.external,
+        services.get('s1/net')?.hostname,
         services.get('s1/ingress')?.external,
+        services.get('s1/ingress')?.hostname,
         ports,
         subnets?.map(({ subnet }) => subnet),
       ]
     }
-    const inside = [undefined, undefined, undefined, undefined]
-    const outside = ['db.example.com', 'db.example.com', [5001]]
+    const inside = Array(6).fill(undefined)
+    const outside = ['db.example.com', 'pg-1', 'db.example.com', undefined, [5001]]
     t.same(await after([]), inside)
     t.same(await after([running('t1', 'shutdown')]), [...outside, ['10.0.1.0/24', '100.64.0.0/11']])
     const all = [...outside, ['10.0.1.0/24', '10.0.2.0/24', '100.64.0.0/11']]

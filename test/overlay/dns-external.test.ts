@@ -105,6 +105,24 @@ t.test('all names are a CNAME with the addresses, which follow the outside and i
   t.same([await data('db'), await data('tasks.db')], [['10.0.1.9'], []], 'without the label')
 })
 
+t.test('the host name of its containers leads outside too, unless something inside has that name', async (t) => {
+  const { world, zone, data } = await start(t)
+  const withHostname = (hostname: string): DataPlaneRecord => service('db', 'front', { external: HOST, hostname })
+  world.change([withHostname('Postgres')])
+  for (const name of ['postgres', 'postgres.front']) t.same(await data(name), [HOST, '192.0.2.1'], name)
+  const inside = task(7, '10.0.1.77')
+  if (inside.kind === 'end-point') world.change([{ ...inside, endpoint: { ...inside.endpoint, hostname: 'postgres' } }])
+  t.same(await data('postgres'), ['10.0.1.77'], 'a container')
+  world.change([withHostname('pg'), service('other', 'front', { aliases: ['pg'], virtualIps: ['10.0.1.8'] })])
+  t.same(await data('pg'), ['10.0.1.8'], 'a service')
+  world.change([withHostname(HOST)])
+  t.same(await data(HOST), ['192.0.2.1'], 'the name of the host itself makes no loop')
+  world.change([withHostname('old')])
+  world.change([db(HOST)])
+  zone.addresses = []
+  t.notMatch(await data('old'), [HOST], 'a name that it no longer has')
+})
+
 t.test('an address is answered as it is, and nobody is asked', async (t) => {
   const { world, outside, data } = await start(t)
   world.change([db('192.0.2.5')])
@@ -121,6 +139,7 @@ t.test('failures pass through, a long answer needs TCP, and an internal network 
   zone.addresses = Array.from({ length: 40 }, (_, at) => `192.0.2.${at}`)
   t.ok((await world.ask('db')).packet.flag_tc)
   t.equal((await world.askTcp(['db']))[0]?.data.length, 41)
+  world.change([db('new.example.com')])
   for (const [rcode, flags] of Object.entries({ SERVFAIL, NXDOMAIN })) {
     outside.script = () => ({ flags })
     t.equal((await world.ask('db')).rcode, rcode)

@@ -80,3 +80,20 @@ t.test('a name that was removed does not come back with silence', async (t) => {
   Object.assign(server, SILENT)
   t.equal(await ask('client'), 'code 3 after 1800')
 })
+
+for (const name of ['SERVFAIL', 'REFUSED'] as const)
+  t.test(`the last answer also stands in for ${name}, however long the name server takes to say it`, async (t) => {
+    const { clock, server, ask } = start()
+    await ask('client')
+    server.rcode = RCODE[name]
+    t.equal(await ask('client', '192.0.2.54'), `code ${RCODE[name]} after 10`, 'without a last answer')
+    server.delayMs = 3000
+    t.equal(await ask('client'), '192.0.2.1 after 1800')
+    await clock.advance(2000)
+    t.equal(await ask('client'), '192.0.2.1 after 0')
+    await clock.advance(60_000)
+    server.delayMs = 10
+    t.equal(await ask('proxy'), '192.0.2.1 after 10')
+    await clock.advance(STALE_MAX_MS)
+    t.equal(await ask('client'), `code ${RCODE[name]} after 10`)
+  })

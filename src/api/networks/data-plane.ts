@@ -199,6 +199,8 @@ export interface OverlayService {
   readonly hold?: ConnectionHold
   /** The DNS name or address outside the cluster to which the service's names lead. Managers set it only when all nodes understand it. */
   readonly external?: string
+  /** Set with `external`: the host name that the service's containers had. Older nodes ignore it. */
+  readonly hostname?: string
   /** Set with `external` on the ingress network, for a service that the HTTP proxy sends requests to. */
   readonly externalRoutes?: ExternalRoutes
 }

@@ -22,7 +22,7 @@ import {
 } from '../../api/object-facts.ts'
 import { type Network, type Node, type Service, type Task, taskName } from '../../api/objects.ts'
 import { hasClientAffinity, prefersLocal } from '../../api/services/service-labels.ts'
-import { expandText, templateContext } from '../../api/services/task-template.ts'
+import { expandText, type TemplateContext, templateContext } from '../../api/services/task-template.ts'
 import { compareTaskStates, type NetworkAttachmentConfig, type PortConfig, type ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
@@ -217,11 +217,24 @@ function hostnameOf(task: Task, node: Node): string {
   return compareTaskStates(task.status.state, 'starting') >= 0 ? (task.keptHostname ?? containerId.slice(0, 12)) : ''
 }
 
-/** Expands the templates in a host name or a variable. Returns '' if a template is invalid; the worker then refuses the task anyway. */
+/** The host name of an external service: that of its first replica, which is on no node. */
+function externalHostname({ id, spec }: Service): string {
+  return expandedIn(spec.TaskTemplate?.ContainerSpec?.Hostname ?? '', {
+    service: { id, name: spec.Name ?? '', labels: spec.Labels ?? {} },
+    node: { id: '', hostname: '', platform: {} },
+    task: { id: '', name: '', slot: '1' },
+  })
+}
+
 function expanded(text: string, task: Task, node: Node): string {
   const { Hostname: hostname = '', Platform: platform = {} } = node.description
+  return expandedIn(text, templateContext(task, { id: node.id, hostname, platform }))
+}
+
+/** Expands the templates in a host name or a variable. Returns '' if a template is invalid; the worker then refuses the task anyway. */
+function expandedIn(text: string, context: TemplateContext): string {
   try {
-    return expandText(text, templateContext(task, { id: node.id, hostname, platform }))
+    return expandText(text, context)
   } catch {
     return ''
   }
@@ -242,6 +255,7 @@ function serviceRecord(
   if (!isForProxy && !networksOfService(service).includes(networkId)) return undefined
   const { spec } = service
   const aliases = attachmentsOf(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
+  const hostname = external && !network.spec.Ingress ? externalHostname(service) : ''
   const overlay: OverlayService = {
     serviceId,
     networkId,
@@ -256,6 +270,7 @@ function serviceRecord(
     ports: [],
     affinity: hasClientAffinity(spec.Labels),
     ...(hold && { hold }),
+    ...(hostname && { hostname }),
     ...(external && { external, ...(isForProxy && { externalRoutes: externalRoutes(view, service) }) }),
   }
   return { kind: 'overlay-service', service: network.spec.Ingress ? withPorts(overlay, service, conceded) : overlay }

@@ -1,12 +1,12 @@
-// Looks up the hosts of external services. While the name servers are silent, their last answer stays in use (RFC 8767), because the host
-// itself is probably still up.
+// Looks up the hosts of external services. While the name servers are silent or fail, their last answer stays in use (RFC 8767), because
+// the host itself is probably still up.
 
 import { realClock } from '../../lib/time/awake-clock.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { HostAnswer } from './answer.ts'
 import type { Cached, Forwarder } from './forwarder.ts'
 import type { NameServer } from './lookup.ts'
-import { addressesIn, encodeQuery, type Query, RCODE } from './message.ts'
+import { addressesIn, encodeQuery, type Query, RCODE, type Response } from './message.ts'
 
 export interface HostLookupsOptions {
   readonly forwarder: Pick<Forwarder, 'known' | 'resolve'>
@@ -25,7 +25,7 @@ const CLIENT_WAIT_MS = 1800
 /** Caddy's limit of a request's retries does not interrupt a lookup. It asks again every 100 ms, so it still gets a late answer. */
 export const PROXY_WAIT_MS = 250
 export const STALE_MAX_MS = 24 * 3_600_000
-/** For this time after a lookup without an answer, a query does not wait for the next one. */
+/** For this time after a lookup has failed, a query does not wait for the next one. */
 const SILENT_MS = 30_000
 /** Short, so that clients follow the name servers soon after their return. */
 const STALE_TTL_SECONDS = 1
@@ -62,7 +62,9 @@ export class HostLookups {
     const stale = this.#staleAnswer(history)
     const fresh = forwarder.resolve(asked.query, asked.message, servers).then((cached) => {
       history.askedAtMs = undefined
-      history.silentUntilMs = cached ? undefined : clock.nowMs() + SILENT_MS
+      // A local resolver may take seconds to give up. Without a last answer, its error is all that we can tell.
+      const hasFailed = !cached || (stale !== undefined && !isAboutHost(cached.response))
+      history.silentUntilMs = hasFailed ? clock.nowMs() + SILENT_MS : undefined
       return cached ? this.#note(history, cached, asked.query) : (stale ?? UNANSWERED)
     })
     if (!stale && !isForProxy) return fresh
@@ -86,12 +88,12 @@ export class HostLookups {
   }
 
   #note(history: History, { response, ageSeconds }: Cached, query: Query): HostAnswer {
-    if (response.truncated) return UNANSWERED
-    const { rcode } = response
+    const { rcode, truncated } = response
+    if (!isAboutHost(response))
+      return this.#staleAnswer(history) ?? (truncated ? UNANSWERED : { rcode, ttlSeconds: 0, addresses: [] })
     const { addresses, ttlSeconds } = addressesIn(response, query)
     const answer = { rcode, ttlSeconds: Math.max(0, ttlSeconds - ageSeconds), addresses }
-    if (rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN)
-      history.last = { answer, untilMs: realClock(this.#options.clock).nowMs() + STALE_MAX_MS }
+    history.last = { answer, untilMs: realClock(this.#options.clock).nowMs() + STALE_MAX_MS }
     return answer
   }
 
@@ -99,4 +101,9 @@ export class HostLookups {
     const isUsable = last && realClock(this.#options.clock).nowMs() < last.untilMs
     return isUsable ? { ...last.answer, ttlSeconds: STALE_TTL_SECONDS } : undefined
   }
+}
+
+/** Other codes speak of the name server: systemd-resolved and dnsmasq answer SERVFAIL or REFUSED while their own servers are away. */
+function isAboutHost({ rcode, truncated }: Response): boolean {
+  return !truncated && (rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN)
 }

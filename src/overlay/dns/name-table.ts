@@ -79,6 +79,8 @@ interface Zone {
   readonly services: Map<string, Set<ServiceNode>>
   /** Tasks and containers by container name, host name and alias. */
   readonly hosts: Map<string, Set<EndpointNode>>
+  /** External services by the host name that their containers had. */
+  readonly externalHosts: Map<string, Set<ServiceNode>>
   /** Services and tasks by their addresses, in the notation of formatAddress. */
   readonly owners: Map<string, Set<ServiceNode | EndpointNode>>
 }
@@ -267,6 +269,7 @@ export class NameTable {
     const zone = this.#zone(networkId)
     const node = serviceNode(zone, ownerId)
     for (const name of node.names) drop(zone.services, name, node)
+    for (const name of distinct([node.record?.hostname ?? ''])) drop(zone.externalHosts, name, node)
     for (const { text } of node.virtual) drop(zone.owners, text, node)
     node.record = record
     if (record?.external === undefined) this.#externals.delete(key)
@@ -274,6 +277,7 @@ export class NameTable {
     node.names = record ? distinct([record.name, ...record.aliases]) : []
     node.virtual = named(record?.virtualIps ?? [], VIRTUAL_TTL_SECONDS)
     for (const name of node.names) add(zone.services, name, node)
+    for (const name of distinct([record?.hostname ?? ''])) add(zone.externalHosts, name, node)
     for (const { text } of node.virtual) add(zone.owners, text, node)
     tidyService(zone, ownerId, node)
     this.#tidyZone(networkId, zone)
@@ -315,6 +319,7 @@ export class NameTable {
       serviceNodes: new Map(),
       services: new Map(),
       hosts: new Map(),
+      externalHosts: new Map(),
       owners: new Map(),
     }
     this.#zones.set(id, zone)
@@ -350,8 +355,11 @@ function externalAmong(services: readonly ServiceNode[]): Found | undefined {
 
 function findIn(zone: Zone, name: string, askerId: string): Found {
   const found = findAmong((each) => zone.services.get(each), name, askerId)
-  const hosts = leadsSomewhere(found) ? undefined : zone.hosts.get(name)
-  return hosts ? member([...hosts]) : found
+  if (leadsSomewhere(found)) return found
+  const hosts = zone.hosts.get(name)
+  if (hosts) return member([...hosts])
+  const externals = found.kind === 'unknown' && zone.externalHosts.get(name)
+  return (externals && externalAmong([...externals])) || found
 }
 
 /** Finds a stack's service by its short name, which is its name in the Compose file. */
