@@ -70,8 +70,13 @@ t.test('each private address of a host counts, except on links of the engine and
   t.same(rangesOfLinks(links), ['10.0.0.0/16', '10.8.0.0/16', '100.65.0.0/16', '192.168.0.0/16'])
 })
 
-t.test('servers in 10.0.0.0/24 keep 10.0.1.0/24 for their database', async (t) => {
-  t.equal(nextSubnet(initialized(['10.0.0.11'])), '10.1.0.0/24')
+t.test('servers in 10.0.0.0/24 keep 10.0.1.0/24 for their database, and 10.1.0.0/16 for a peer', async (t) => {
+  t.equal(nextSubnet(initialized(['10.0.0.11'])), '10.57.0.0/24')
+  const routed = (address: string): Store =>
+    storeWith(NEW, nodeAt('n1', address, { dataPath: { ...REPORT, routes: ['10.0.0.0/16'] } }))
+  t.equal(nextSubnet(routed('10.0.0.11')), '10.57.0.0/24', 'with a route to the whole range')
+  t.equal(nextSubnet(routed('10.1.0.11')), '10.57.0.0/24', 'behind a route')
+  t.equal(nextSubnet(initialized(['10.114.0.2'])), '10.0.0.0/24', 'no range is in the way')
   t.equal(nextSubnet(initialized(['203.0.113.5'])), '10.0.0.0/24')
   t.equal(nextSubnet(initialized(['10.0.0.11'], { hasChosenPools: true })), '10.0.0.0/24', 'a chosen pool')
   t.equal(nextSubnet(storeWith({}, nodeAt('n1', '10.0.0.11'))), '10.0.0.0/24', 'an older cluster')
@@ -97,10 +102,10 @@ t.test('a node’s ranges count from its first message, and then follow its repo
   const hello = { ...cluster.hello('n1'), address: '203.0.113.5' }
   worker.say({ ...hello, privateRanges: ['10.0.0.0/16', '10.0.0.0/8', 'nonsense'] })
   await cluster.clock.advance(20)
-  t.equal(next(), '10.1.0.0/24')
-  worker.say({ kind: 'data-path', report: { ...REPORT, privateRanges: ['10.0.0.0/16', '10.1.0.0/16', '10.0.0.0/9'] } })
+  t.equal(next(), '10.57.0.0/24')
+  worker.say({ kind: 'data-path', report: { ...REPORT, privateRanges: ['10.0.0.0/16', '10.57.0.0/16', '10.0.0.0/9'] } })
   await cluster.clock.advance(20)
-  t.equal(next(), '10.2.0.0/24')
+  t.equal(next(), '10.59.0.0/24')
 })
 
 t.test('without room elsewhere, a subnet is near a node rather than over a route', async (t) => {
@@ -108,43 +113,51 @@ t.test('without room elsewhere, a subnet is near a node rather than over a route
   const dataPath = { ...REPORT, routes: ['10.0.0.0/24'], privateRanges: all }
   t.equal(nextSubnet(storeWith(NEW, aNode('n1', { dataPath }))), '10.0.1.0/24')
   const behindVpn = nodeAt('n1', '10.0.0.11', { dataPath: { ...REPORT, routes: ['10.0.0.0/8'] } })
-  t.equal(nextSubnet(storeWith(NEW, behindVpn)), '10.1.0.0/24', 'a route over the whole pool')
+  t.equal(nextSubnet(storeWith(NEW, behindVpn)), '10.57.0.0/24', 'a route over the whole pool')
 })
 
-t.test('while nodes and networks come and go, a new subnet is the lowest that is near no node', async (t) => {
-  for (let seed = 1; seed <= 30; seed++) {
-    const random = new SeededRandom(seed)
-    const store = storeWith({ ...NEW, subnetSize: 17 })
-    const seconds = new Map<string, readonly number[]>()
-    const wrong: string[] = []
-    for (let step = 2; step < 60; step++) {
-      const id = `o${step}`
-      const choice = random.below(5)
-      if (choice < 2) {
-        const [a, b, c] = [random.below(12), random.below(12), random.below(12)]
-        const reported = { privateRanges: [`10.${c}.0.0/16`] }
-        // an older worker, one that has just joined, and one whose data plane has reported
-        const version = random.below(3)
-        const over = [{}, reported, { dataPath: { ...REPORT, ...reported } }][version]
-        const object = nodeAt(id, `10.${a}.200.9`, { dataPathAddress: `10.${b}.3.9`, ...over })
-        store.apply(step, 0, [[{ kind: 'create', object }]])
-        seconds.set(id, version === 0 ? [a, b] : [a, b, c])
-      } else if (choice === 2) {
-        const all = [...store.list('node'), ...store.list('network')]
-        const gone = all[random.below(all.length || 1)]
-        store.restore(step, [store.cluster()!, ...all.filter((one) => one !== gone)])
-        seconds.delete(gone?.id ?? '')
-      } else {
-        const near = [...seconds.values()].flat().map((second) => parseCidr(`10.${second}.0.0/16`)!)
-        const taken = [...near, ...store.list('network').flatMap(subnetsOf)]
-        const halves = Array.from({ length: 128 }, (_, at) => parseCidr(`10.${at >> 1}.${(at % 2) * 128}.0/17`)!)
-        const lowest = formatCidr(halves.find((half) => !taken.some((other) => overlaps(half, other)))!)
-        const made = allocateNetwork(store, id, {})
-        if (made.kind !== 'allocated') throw new Error(made.message)
-        if (made.allocated.subnets[0]?.subnet !== lowest) wrong.push(`step ${step}: not ${lowest}`)
-        store.apply(step, 0, [[{ kind: 'create', object: aNetwork(id, { allocated: made.allocated }) }]])
+t.test(
+  'while nodes and networks come and go, a new subnet is near no node, and past none while there is room',
+  async (t) => {
+    for (let seed = 1; seed <= 30; seed++) {
+      const random = new SeededRandom(seed)
+      const store = storeWith({ ...NEW, subnetSize: 17 })
+      const seconds = new Map<string, readonly number[]>()
+      const wrong: string[] = []
+      for (let step = 2; step < 60; step++) {
+        const id = `o${step}`
+        const choice = random.below(5)
+        if (choice < 2) {
+          const [a, b, c] = [random.below(12), random.below(12), random.below(12)]
+          const reported = { privateRanges: [`10.${c}.0.0/16`] }
+          // an older worker, one that has just joined, and one whose data plane has reported
+          const version = random.below(3)
+          const over = [{}, reported, { dataPath: { ...REPORT, ...reported } }][version]
+          const object = nodeAt(id, `10.${a}.200.9`, { dataPathAddress: `10.${b}.3.9`, ...over })
+          store.apply(step, 0, [[{ kind: 'create', object }]])
+          seconds.set(id, version === 0 ? [a, b] : [a, b, c])
+        } else if (choice === 2) {
+          const all = [...store.list('node'), ...store.list('network')]
+          const gone = all[random.below(all.length || 1)]
+          store.restore(step, [store.cluster()!, ...all.filter((one) => one !== gone)])
+          seconds.delete(gone?.id ?? '')
+        } else {
+          const near = [...seconds.values()].flat().map((second) => parseCidr(`10.${second}.0.0/16`)!)
+          const taken = [...near, ...store.list('network').flatMap(subnetsOf)]
+          const halves = Array.from({ length: 128 }, (_, at) => parseCidr(`10.${at >> 1}.${(at % 2) * 128}.0/17`)!)
+          const free = halves.filter((half) => !taken.some((other) => overlaps(half, other)))
+          const isPastNode = near.some(({ base }) => base < free[0]!.base)
+          const uncommon = [57, 59, 53, 27].flatMap((second) =>
+            free.filter((half) => formatCidr(half).startsWith(`10.${second}.`)),
+          )
+          const lowest = formatCidr((isPastNode && uncommon[0]) || free[0]!)
+          const made = allocateNetwork(store, id, {})
+          if (made.kind !== 'allocated') throw new Error(made.message)
+          if (made.allocated.subnets[0]?.subnet !== lowest) wrong.push(`step ${step}: not ${lowest}`)
+          store.apply(step, 0, [[{ kind: 'create', object: aNetwork(id, { allocated: made.allocated }) }]])
+        }
       }
+      t.same(wrong, [], `seed ${seed}`)
     }
-    t.same(wrong, [], `seed ${seed}`)
-  }
-})
+  },
+)

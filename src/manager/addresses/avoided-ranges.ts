@@ -2,15 +2,15 @@
 
 import { privateRanges } from '../../api/networks/private-ranges.ts'
 import type { Node } from '../../api/objects.ts'
-import { parseCidr } from '../../lib/ip/cidr.ts'
+import { type Cidr, parseCidr } from '../../lib/ip/cidr.ts'
 import { CidrTree, type ReadonlyCidrTree } from '../../lib/ip/cidr-tree.ts'
 import type { StoreView } from '../store/types.ts'
 
 /** Caches the result under the store's list of nodes, which stays the same array until a node changes. */
-const OF_NODES = new WeakMap<readonly Node[], ReadonlyCidrTree<unknown>>()
+const OF_NODES = new WeakMap<readonly Node[], ReadonlyCidrTree<Cidr>>()
 
 /** Empty unless the cluster has `avoidsPrivateRanges`. Nodes that are down count too, because they may return. */
-export function avoidedRanges(view: Pick<StoreView, 'cluster' | 'list'>): ReadonlyCidrTree<unknown> {
+export function avoidedRanges(view: Pick<StoreView, 'cluster' | 'list'>): ReadonlyCidrTree<Cidr> {
   if (!view.cluster()?.avoidsPrivateRanges) return new CidrTree()
   const nodes = view.list('node')
   const ranges =

@@ -23,6 +23,11 @@ import { avoidedRanges } from './avoided-ranges.ts'
 
 const FIRST_VNI = 4096
 const LAST_VNI = 2 ** 24 - 1
+/**
+ * Parts of the default pool that no provider, Podman, Kubernetes or common VPN uses by default, and far from round numbers. Those take
+ * 10.0 to 10.20, 10.32 to 10.48, and 10.64 and above.
+ */
+const UNCOMMON_POOLS: readonly string[] = ['10.57.0.0/16', '10.59.0.0/16', '10.53.0.0/16', '10.27.0.0/16']
 
 export type NetworkAllocation =
   | { readonly kind: 'allocated'; readonly allocated: NonNullable<Network['allocated']> }
@@ -42,7 +47,7 @@ export interface AllocateNetworkOptions {
   /** routes of the nodes, which automatically chosen subnets avoid */
   readonly avoid?: Taken
   /** ranges that automatically chosen subnets avoid if there is room elsewhere; by default those around the nodes in the store */
-  readonly nearby?: Taken
+  readonly nearby?: ReadonlyCidrTree<Cidr>
   /** subnets in unanswered proposals, which automatically chosen subnets avoid too */
   readonly proposed?: Taken
 }
@@ -84,9 +89,9 @@ export function allocateNetwork(
     // As a last resort, take a subnet that an unanswered proposal has chosen, because that proposal may still fail.
     const cidr = spec.Ingress
       ? ingressSubnet(view, avoid, nearby)
-      : (nextSubnet(view, [avoid, nearby, proposed]) ??
+      : (distantSubnet(view, nearby, [avoid, proposed]) ??
         nextSubnet(view, [avoid, proposed]) ??
-        nextSubnet(view, [nearby, proposed]) ??
+        distantSubnet(view, nearby, [proposed]) ??
         nextSubnet(view, [proposed]) ??
         nextSubnet(view, []))
     if (!cidr) return { kind: 'refused', code: 'SUBNETS_EXHAUSTED', message: poolsExhausted(view) }
@@ -192,9 +197,21 @@ function poolsExhausted(view: Pick<StoreView, 'cluster'>): string {
   return `could not find an available, non-overlapping IPv4 address pool among the defaults to assign to the network: no free /${size} is left in ${pools.join(', ')}`
 }
 
-/** The first subnet in the cluster's address pools that overlaps with no network and with nothing in `avoid`. */
-function nextSubnet(view: StoreView, avoid: readonly Taken[]): Cidr | undefined {
-  const { pools, size } = poolsOf(view)
+/**
+ * The first free subnet that is not near a node, unless the search has had to pass a node's range. People number their networks upwards, so
+ * the range after a node's is the likeliest to be a peered network.
+ */
+function distantSubnet(view: StoreView, nearby: ReadonlyCidrTree<Cidr>, avoid: readonly Taken[]): Cidr | undefined {
+  const taken = [...avoid, nearby]
+  const first = nextSubnet(view, taken)
+  const pool = parseCidr(DEFAULT_ADDRESS_POOL)
+  const hasPassedNode = first && pool && nearby.overlapping(pool).some(({ base }) => base < first.base)
+  return (hasPassedNode && nextSubnet(view, taken, UNCOMMON_POOLS)) || first
+}
+
+/** The first subnet in `pools` that overlaps with no network and with nothing in `avoid`. */
+function nextSubnet(view: StoreView, avoid: readonly Taken[], pools = poolsOf(view).pools): Cidr | undefined {
+  const { size } = poolsOf(view)
   // Other networks never get the ingress network's subnet, so that users can remove and recreate the ingress network.
   const { subnet, entryAddress } = nodeRangesOf(view.cluster()?.spec)
   const kept = [ingressSubnetOf(view.cluster()?.spec) ?? DEFAULT_INGRESS_SUBNET, subnet, `${entryAddress}/32`]

@@ -218,13 +218,13 @@ scenario('automatic subnets leave room for the other subnets of a cloud’s netw
     return /"Subnet": "(.*)"/.exec(await run(n1, `network inspect ${name}`))?.[1]
   }
   await shell(n1, 'ip addr add 10.0.0.11/24 dev eth0')
-  await shell(n2, 'ip addr add 10.1.9.12/32 dev eth0')
+  await shell(n2, 'ip addr add 10.57.9.12/32 dev eth0')
   await run(n1, `swarm init --advertise-addr ${n1.address}`)
-  t.equal(await subnetOfNew('blog'), '10.1.0.0/24', 'an address that the node does not advertise')
+  t.equal(await subnetOfNew('blog'), '10.57.0.0/24', 'an address that the node does not advertise')
   await run(n2, `swarm join --token ${await run(n1, 'swarm join-token -q worker')} ${n1.address}:2377`)
-  t.equal(await subnetOfNew('shop'), '10.2.0.0/24', 'right after a join')
+  t.equal(await subnetOfNew('shop'), '10.59.0.0/24', 'right after a join')
   await run(n1, `swarm init --force-new-cluster --advertise-addr ${n1.address}`)
-  t.equal(await subnetOfNew('wiki'), '10.2.1.0/24', 'after a forced new cluster')
+  t.equal(await subnetOfNew('wiki'), '10.59.1.0/24', 'after a forced new cluster')
   await run(n1, 'swarm leave --force')
   await run(n1, `swarm init --default-addr-pool 10.0.0.0/8 --advertise-addr ${n1.address}`)
   t.match(await subnetOfNew('blog'), /^10\.0\./, 'a chosen pool')
