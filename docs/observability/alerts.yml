@@ -133,7 +133,12 @@ groups:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: Nodes renew their certificates much earlier, so renewal fails. See the log of swarmd. Do not use this rule with `--cert-expiry` below two weeks.
       - alert: SwarmWebCertificateNotRenewed
-        expr: max by (host) (swarmctl_web_certificate_failures) > 2 or min by (host) (swarmctl_web_certificate_expiry_seconds) < 7 * 86400
+        # A certificate that lives for less than a week is late only on its last day.
+        expr: >-
+          max by (host) (swarmctl_web_certificate_failures) > 2
+          or min by (host) (swarmctl_web_certificate_expiry_seconds) < 86400
+          or min by (host) (swarmctl_web_certificate_expiry_seconds) < 7 * 86400
+          and max by (host) (max_over_time(swarmctl_web_certificate_expiry_seconds[7d])) >= 7 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:

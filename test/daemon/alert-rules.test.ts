@@ -175,3 +175,25 @@ t.test('each rule fires for its fault, and rests without it', needed, async (t) 
   const folder = t.testdir({ 'tests.yml': JSON.stringify({ rule_files: [RULES], evaluation_interval: '5m', tests }) })
   t.equal(complaints('test', 'rules', join(folder, 'tests.yml')), '')
 })
+
+t.test('a web certificate is late in its last week, or on its last day if it never had a week', needed, async (t) => {
+  const left = { long: '700000 520000x23', short: '520000x24', ending: '80000x24' }
+  const tests = [
+    {
+      interval: '5m',
+      input_series: Object.entries(left).map(([host, values]) => ({
+        series: `swarmctl_web_certificate_expiry_seconds{host="${host}"}`,
+        values,
+      })),
+      promql_expr_test: [
+        {
+          expr: 'count by (host) (ALERTS{alertname="SwarmWebCertificateNotRenewed",alertstate="firing"})',
+          eval_time: '2h',
+          exp_samples: ['long', 'ending'].map((host) => ({ labels: `{host="${host}"}`, value: 1 })),
+        },
+      ],
+    },
+  ]
+  const folder = t.testdir({ 'tests.yml': JSON.stringify({ rule_files: [RULES], evaluation_interval: '5m', tests }) })
+  t.equal(complaints('test', 'rules', join(folder, 'tests.yml')), '')
+})

@@ -289,6 +289,33 @@ t.test('secrets of routes are checked, and stay until they have a newer version'
   t.match(why('b'), 'the certificate in secret own is valid only until')
 })
 
+t.test('a user’s certificate is a problem for the last quarter of its life, and at most for 21 days', async (t) => {
+  const { create, secret, why, clock } = await start(t)
+  const random = new SeededRandom(3)
+  const root = newWebRoot('own', { nowMs: clock.wallMs(), random })
+  // Beside each life stand the days left when certbot renews, and a time that is too late.
+  const lives = { 365: [30, 20], 90: [30, 20], 45: [15, 11], 6: [3, 1] }
+  for (const [life, days] of Object.entries(lives))
+    for (const left of days) {
+      const name = `s${life}-${left}`
+      const notAfterMs = clock.wallMs() + left * DAY_MS
+      const certPem = createLeafCertificate({
+        issuerPem: root.certPem,
+        issuerKeyPem: root.keyPem,
+        subject: { commonName: name },
+        publicKey: publicKeyOf(root.keyPem),
+        dnsNames: [`${name}.test`],
+        usage: 'server',
+        serial: newSerial(random),
+        notBeforeMs: notAfterMs - Number(life) * DAY_MS,
+        notAfterMs,
+      })
+      await secret(name, certPem + root.keyPem)
+      await create(name, { [HTTP]: `${name}.test`, [`${HTTP}.certificate`]: name })
+      t.equal(why(name).includes('is valid only until'), left === days[1], `${left} of ${life} days`)
+    }
+})
+
 t.test('services that share a host learn whose certificate it has', async (t) => {
   const { create, secret, set, why, clock, store } = await start(t)
   const now = { nowMs: clock.wallMs(), random: new SeededRandom(3) }

@@ -1,6 +1,7 @@
 // Describes a host's HTTPS certificate for users: its issuer, its dates and its problems.
 
 import type { CertificateJson } from '../../api/http/route-json.ts'
+import { validityOf } from '../../lib/net/x509-node.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { acmeObjectProblems } from './acme-client.ts'
@@ -9,6 +10,9 @@ import type { HostRoutes } from './route-table.ts'
 import { HOST_PREFIX } from './web-certificates.ts'
 
 const EXPIRY_WARNING_MS = 21 * 24 * 3_600_000
+/** ACME clients renew when a third of the life is left, or earlier. A warning before that would come in every cycle. */
+const EXPIRY_WARNING_SHARE = 1 / 4
+
 export interface CertificateState {
   readonly json: CertificateJson
   readonly problems: readonly string[]
@@ -23,7 +27,8 @@ export function certificateState(
   const source = routes.certificate
   if (typeof source === 'object') {
     const json = { Issuer: `secret ${source.name}`, Expires: timeText(source.expiresMs), Failures: 0 }
-    const isOld = source.expiresMs - nowMs < EXPIRY_WARNING_MS
+    const { fromMs, untilMs } = validityOf(source.leaf)
+    const isOld = untilMs - nowMs < Math.min(EXPIRY_WARNING_MS, (untilMs - fromMs) * EXPIRY_WARNING_SHARE)
     return { json, problems: isOld ? [`the certificate in ${json.Issuer} is valid only until ${json.Expires}`] : [] }
   }
   const stored = view.get('certificate', `${HOST_PREFIX}${host}`)
