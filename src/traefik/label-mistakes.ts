@@ -5,6 +5,7 @@ import { HTTP_LABEL } from '../api/settings/routes.ts'
 import { isRouteOption, settingOf } from '../api/settings/table.ts'
 import { ROUTES_ARE_OPEN, routeLabelWarnings } from '../api/settings/warnings.ts'
 import type { Labels, ServiceSpec } from '../api/spec.ts'
+import { printable } from '../lib/text/escape-units.ts'
 import { suggestions } from '../lib/text/suggest.ts'
 import { guardingLabel } from './traefik-labels.ts'
 import type { Middleware } from './traefik-middlewares.ts'
@@ -19,7 +20,7 @@ export function unreadLabels(
   const guard = labels[HTTP_LABEL] !== undefined && guardingLabel(labels, shared)
   const typos = [...routeLabelWarnings(labels), ...Object.keys(labels).flatMap(traefikTypo)]
   const lost = `label ${guard} may restrict access, but has no effect beside ${HTTP_LABEL}: remove one of the two, and use ${HTTP_LABEL}.allow, basic-auth or forward-auth with our label`
-  return [...(guard ? [lost] : []), ...typos.slice(0, MAX_TYPOS)]
+  return [...(guard ? [lost] : []), ...typos.slice(0, MAX_TYPOS)].map(printable)
 }
 
 function traefikTypo(label: string): readonly string[] {
@@ -41,7 +42,7 @@ export function misplacedLabels({ Labels = {}, TaskTemplate }: ServiceSpec, read
   const [first, ...more] = misplaced
   if (first === undefined) return []
   const which = more.length > 0 ? `${first} and ${more.length} more are labels` : `${first} is a label`
-  const text = `${which} of the containers, which the proxy does not read: use deploy.labels in a stack file, or --label`
+  const text = `${printable(which)} of the containers, which the proxy does not read: use deploy.labels in a stack file, or --label`
   const isOpen = Labels[HTTP_LABEL] !== undefined && misplaced.some((label) => settingOf('service', label)?.guards)
   return [isOpen ? `${text}. ${ROUTES_ARE_OPEN}` : text]
 }

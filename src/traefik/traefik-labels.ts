@@ -18,6 +18,7 @@ import { settingOf } from '../api/settings/table.ts'
 import type { Labels } from '../api/spec.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 import { parseAddress } from '../lib/ip/cidr.ts'
+import { printable } from '../lib/text/escape-units.ts'
 import {
   type Fields,
   type Middleware,
@@ -112,7 +113,7 @@ export function traefikRoutes(
   }
   return {
     routes: isClosed ? all.map((route) => ({ ...route, steps: [UNAVAILABLE] })) : withoutForeignIdentities(all),
-    problems: [...problems],
+    problems: [...problems].map(printable),
   }
 }
 

@@ -1,6 +1,7 @@
 // Reads the routes in the service label io.swarmctl.http, and their options in the labels below it.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { fewHeaders } from '../routes/header-values.ts'
 import {
   type Header,
@@ -36,7 +37,7 @@ export function labelRoutes(labels: Labels = {}): ServiceRoutes {
       const text = labels[HTTP_LABEL]
       return { routes: text === undefined ? [] : inLabel(HTTP_LABEL, () => routesOf(text, given)), problems: [] }
     },
-    (problem) => ({ routes: [], problems: [problem] }),
+    (problem) => ({ routes: [], problems: [printable(problem)] }),
   )
 }
 

@@ -2,6 +2,7 @@
 // the socket without a role has admin rights, so these checks refuse a spec when in doubt.
 
 import { posix } from 'node:path'
+import { printable } from '../../lib/text/escape-units.ts'
 import { suggestions } from '../../lib/text/suggest.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, socketRights } from '../rbac/socket-role.ts'
 import { nameAfterPrefix } from '../settings/meant-setting.ts'
@@ -58,9 +59,10 @@ export function socketRoleProblem(
   const misplaced = meant(ofContainers, before?.TaskTemplate?.ContainerSpec?.Labels).find(
     (label) => !Object.hasOwn(Labels, label),
   )
-  if (misplaced) return `label ${misplaced}: set it on the service (deploy.labels), not on its containers`
+  if (misplaced) return `label ${printable(misplaced)}: set it on the service (deploy.labels), not on its containers`
   const mistyped = meant(Labels, before?.Labels).find((label) => !LABELS.includes(label))
-  if (mistyped) return `label ${mistyped}: there is no such label; the Docker socket has ${LABELS.join(' and ')}`
+  if (mistyped)
+    return `label ${printable(mistyped)}: there is no such label; the Docker socket has ${LABELS.join(' and ')}`
   if (!hasSocketRole(Labels)) return undefined
   if (!socketRights(Labels))
     return `label ${SOCKET_STACKS_LABEL}: it needs ${SOCKET_ROLE_LABEL} with a role below admin`

@@ -1,6 +1,7 @@
 // What is required to set a label: a role and a feature level.
 
 import { hasDays } from '../../lib/go-text/units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { LEVELS } from '../feature-levels.ts'
 import type { Role } from '../rbac/rights.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
@@ -43,7 +44,7 @@ export function levelFor(
   const setting = settingOf(scope, label)
   if (!setting) return undefined
   const { level, newerValues } = setting
-  const what = `label ${label}`
+  const what = `label ${printable(label)}`
   // `7d` is a duration only if the setting parses to a number. In another setting it may be a name.
   if (hasDays(text) && typeof validValue(setting, label, text) === 'number') {
     return { level: Math.max(level, LEVELS.days), what: `${what} with days or weeks` }

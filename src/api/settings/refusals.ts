@@ -1,6 +1,7 @@
 // Says why the API refuses a label. Either its value is invalid, or its name is unknown in a place where a typo would be too harmful for a
 // mere warning.
 
+import { printable } from '../../lib/text/escape-units.ts'
 import type { Labels } from '../spec.ts'
 import { CONTAINER_LABEL_PREFIX } from './containers.ts'
 import { meantSetting } from './meant-setting.ts'
@@ -19,7 +20,7 @@ export function withoutStoredUnknown(scope: Scope, labels: Labels = {}, stored: 
 export function labelsProblem(scope: Scope, labels: Labels = {}): string | undefined {
   for (const [label, text] of Object.entries(labels)) {
     const problem = settingProblem(scope, label, text)
-    if (problem !== undefined) return `label ${label}: ${problem}`
+    if (problem !== undefined) return printable(`label ${label}: ${problem}`)
   }
   return undefined
 }

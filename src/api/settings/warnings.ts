@@ -1,5 +1,6 @@
 // Warns about labels that look like settings but have no effect: mistyped names, and settings in the wrong scope.
 
+import { printable } from '../../lib/text/escape-units.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { type Meant, meantSetting, nameAfterPrefix } from './meant-setting.ts'
 import { labelsOfService } from './needs.ts'
@@ -91,7 +92,7 @@ function mistakeOf(scope: Scope, label: string, service: Labels): Mistake | unde
     ? meant.setting.guards === true && !Object.hasOwn(service, meant.label)
     : GUARD_WORDS.test(label)
   const leavesOpen = isGuard && Object.keys(service).some((one) => one === HTTP_LABEL || /^traefik\./i.test(one))
-  const text = `label ${label} has no effect${explanation(scope, label, meant)}`
+  const text = printable(`label ${label} has no effect${explanation(scope, label, meant)}`)
   return {
     text: leavesOpen ? `${text}${text.endsWith('?') ? '' : '.'} ${ROUTES_ARE_OPEN}` : text,
     isAboutRoutes: leavesOpen || TOPICS.routes.some((setting) => setting === meant?.setting),

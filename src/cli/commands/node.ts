@@ -5,6 +5,7 @@ import type { NodeSpec } from '../../api/spec.ts'
 import { printValue } from '../../lib/go-text/template/value.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import type { Command, Context } from '../command.ts'
 import { reference } from '../docker/names.ts'
 import { CliError, collectErrors } from '../line/cli-error.ts'
@@ -155,7 +156,7 @@ async function update(context: Context, flags: Flags, [ref = '']: readonly strin
 function changedNodeSpec(spec: NodeSpec, flags: Flags): NodeSpec {
   const labels: Record<string, string> = { ...spec.Labels, ...keyValues(flags.list('label-add')) }
   for (const key of flags.list('label-rm')) {
-    if (!(key in labels)) throw new CliError(`key ${key} doesn't exist in node's labels`)
+    if (!(key in labels)) throw new CliError(`key ${printable(key)} doesn't exist in node's labels`)
     delete labels[key]
   }
   return {

@@ -4,6 +4,7 @@
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { parseDuration } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { didYouMean } from '../../lib/text/suggest.ts'
 import { countPorts } from '../ports.ts'
 import {
@@ -57,7 +58,7 @@ export function validate(
     const deeper = problem.path.length - worst!.path.length
     if (deeper > 0 || (deeper === 0 && problem.isType && !worst!.isType)) worst = problem
   }
-  if (worst) throw new ComposeError(worst.at, `${worst.path.join('.') || '(root)'} ${worst.text}`)
+  if (worst) throw new ComposeError(worst.at, printable(`${worst.path.join('.') || '(root)'} ${worst.text}`))
 }
 
 function check(node: Node, shape: Shape, path: readonly string[]): readonly Problem[] {

@@ -5,6 +5,7 @@
 import type { Scope } from '../../api/settings/setting.ts'
 import { parseBool, parseFloat64, parseInt64, parseUint, ValueError } from '../../lib/go-text/strconv.ts'
 import { parseBytes, parseCpus, parseDuration } from '../../lib/go-text/units.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 
 /** Environment variables of the caller. They are passed as an argument, so that a test can set them. */
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -103,7 +104,7 @@ export const labelType: FlagType = {
   accept: (text) => {
     const key = text.split('=', 1)[0]!.replace(/^[ \t]+/, '')
     if (key === '') throw new ValueError(`invalid label '${text}': empty name`)
-    if (/[ \t]/.test(key)) throw new ValueError(`label '${key}' contains whitespaces`)
+    if (/[ \t]/.test(key)) throw new ValueError(`label '${printable(key)}' contains whitespaces`)
     return text
   },
 }

@@ -7,6 +7,7 @@ import { staticAddresses } from '../../api/networks/static-addresses.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Labels, PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { addressHolder, rival, unsuitableAddress } from '../addresses/static-addresses.ts'
 import { withoutOldClaims } from '../store/assumed-view.ts'
 import { findOptional } from '../store/lookup.ts'
@@ -42,7 +43,7 @@ function publishProblem({ EndpointSpec }: ServiceSpec, given: Labels): string | 
     (label) => label.startsWith(PUBLISH_LABEL_PREFIX) && namesPort(label) && !used.has(label),
   )
   if (unused === undefined) return undefined
-  return `label ${unused}: the service does not publish this port: ${portsText(ports)}`
+  return `label ${printable(unused)}: the service does not publish this port: ${portsText(ports)}`
 }
 
 function portsText(ports: readonly PortConfig[]): string {
@@ -61,21 +62,22 @@ function staticProblem(
   const targets = (spec.TaskTemplate?.Networks ?? []).map(({ Target = '' }) => Target)
   const isDnsrr = spec.EndpointSpec?.Mode === 'dnsrr'
   for (const { label, network: name, addresses } of staticAddresses(spec.Labels)) {
+    const shown = `label ${printable(label)}`
     const network = findOptional(view, 'network', name)
     const names = network ? [name, network.id, network.spec.Name ?? ''] : [name]
     const isOn = names.some((one) => targets.includes(one))
     // Unchanged labels are checked too, because the update may have changed the endpoint mode to dnsrr.
     if (isOn && isDnsrr) {
-      return `label ${label}: a service with endpoint mode dnsrr has no virtual address`
+      return `${shown}: a service with endpoint mode dnsrr has no virtual address`
     }
     if (given[label] === undefined) continue
-    if (!isOn) return `label ${label}: the service does not use this network`
+    if (!isOn) return `${shown}: the service does not use this network`
     const problem =
       network &&
       (unsuitableAddress(network, addresses) ??
         addressHolder(withoutOldClaims(view), network, addresses, current?.id) ??
         rival(view, network, addresses, current?.id))
-    if (problem) return `label ${label}: ${problem}`
+    if (problem) return `${shown}: ${problem}`
   }
   return undefined
 }

@@ -7,6 +7,7 @@ import type { ExternalCa, SwarmSpec } from '../../../api/spec.ts'
 import { errorMessage } from '../../../lib/errors.ts'
 import { parseCsvRecord } from '../../../lib/go-text/csv.ts'
 import { cut, ValueError } from '../../../lib/go-text/strconv.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import {
@@ -192,7 +193,7 @@ export function changedSwarmSpec(spec: SwarmSpec, flags: Flags, trustRoot: strin
   const labels: Record<string, string> = { ...spec.Labels, ...keyValues(flags.list('label-add')) }
   for (const { name, label } of backupFlags) if (flags.changed(name)) labels[label] = flags.text(name)
   for (const key of flags.list('label-rm')) {
-    if (!(key in labels)) throw new CliError(`key ${key} doesn't exist in the swarm's labels`)
+    if (!(key in labels)) throw new CliError(`key ${printable(key)} doesn't exist in the swarm's labels`)
     delete labels[key]
   }
   return {

@@ -5,6 +5,7 @@ import type { Annotations } from '../../../api/spec.ts'
 import { isRecord } from '../../../api/specs/spec-equality.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { StoreView } from '../../store/types.ts'
 import { NO_EXCEPTIONS } from '../exceptions.ts'
 
@@ -93,7 +94,7 @@ export function forbidden(
 ): CodedError {
   const { rule, does, flag, advice = 'Only an admin may do that' } = violation
   const remedy = flag ? `${ALLOW} ${spec.Labels?.[STACK_LABEL]} ${flag}` : advice
-  return new CodedError('FORBIDDEN', `${subject} ${does} (rule ${rule})${consequence}. ${remedy}`, {
+  return new CodedError('FORBIDDEN', printable(`${subject} ${does} (rule ${rule})${consequence}. ${remedy}`), {
     details: { rule, kind, name: spec.Name },
   })
 }
