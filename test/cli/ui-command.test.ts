@@ -84,7 +84,7 @@ t.test('the start fails with its cause on a Docker Engine, an old swarmd and a w
   t.match(await served.swarmctl(['ui']), { exitCode: 1, stderr: /Use "swarmctl swarm init"/ })
 })
 
-t.test('a file is deployed only after its plan, and closing an action ends only its wait', async (t) => {
+t.test('a file is deployed only after its plan, and a deployment goes on if its socket closes at once', async (t) => {
   const folder = t.testdir()
   const { address } = await startUi(t, host, { environment: { TMPDIR: folder } })
   const run = (action: PageAction) => streamResult(address, { kind: 'act', act: action })
@@ -99,11 +99,10 @@ t.test('a file is deployed only after its plan, and closing an action ends only 
   t.equal(served.cluster.store.count('service'), 0)
 
   const deploy = await openStream(address, { kind: 'act', act: { kind: 'deploy', ...fields } })
-  await deploy.until(/./)
-  await until(() => served.cluster.store.count('release') > 0)
   deploy.socket.close()
-  await until(() => readdirSync(folder, { recursive: true }).length === 1)
+  await until(() => served.cluster.store.count('release') > 0)
   await served.pass(60_000)
+  await until(() => readdirSync(folder, { recursive: true }).length === 1)
   t.match(await served.swarmctl(['stack', 'services', 'shop']), { stdout: /shop_web .* 1\/1/ })
   t.match(await run({ kind: 'deploy', ...fields }), { exitCode: 1, output: /the stack has changed since the plan/ })
 })

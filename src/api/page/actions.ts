@@ -34,6 +34,11 @@ export const REQUIRED_RIGHTS: Readonly<Record<PageAction['kind'], Action>> = {
   deploy: 'deploy',
 }
 
+/** Whether the action only reads, so that it may end with its dialog. */
+export function onlyReads({ kind }: PageAction): boolean {
+  return kind === 'plan'
+}
+
 /** The `swarmctl` arguments that execute the action. */
 export function argumentsOf(action: PageAction): readonly string[] {
   switch (action.kind) {

@@ -12,8 +12,10 @@ export const SOCKET = { path: '/socket', protocol: 'swarmctl-page' } as const
 export type PageRequest =
   /** streams the response body of a GET request to the API */
   | { readonly kind: 'get'; readonly path: string }
-  /** streams the output of the action's command; closing the socket only stops the waiting, as Ctrl-C would */
+  /** streams the output of the action's command; the command goes on after the socket has closed, unless it only reads */
   | { readonly kind: 'act'; readonly act: PageAction }
+  /** removes an entry of `GET failures` */
+  | { readonly kind: 'dismiss'; readonly id: number }
   /** a shell in a task; the page's binary messages are its input */
   | { readonly kind: 'terminal'; readonly taskId: string; readonly size: TerminalSize }
 
@@ -35,6 +37,18 @@ export interface StreamEnd {
   readonly exitCode: number
   /** why the stream could not start or continue */
   readonly error?: string
+}
+
+/** An action that has not succeeded, and whose dialog was closed by then. `GET failures` lists them, the oldest first. */
+export interface UnseenFailure {
+  readonly id: number
+  /** with an empty `file` */
+  readonly action: PageAction
+  readonly endedAt: string
+  /** `swarmctl ui` has interrupted the command, so the result is unknown. */
+  readonly isInterrupted: boolean
+  /** the end of the command's output, or why it could not start */
+  readonly output: string
 }
 
 /** The answer of `GET session`. */

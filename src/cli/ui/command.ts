@@ -33,7 +33,8 @@ async function run(context: Context, flags: Flags): Promise<void> {
   context.interrupted().addEventListener('abort', end)
   process.once('SIGTERM', end).once('SIGHUP', end)
   const program = [nodeProgram(), '--', process.argv[1] ?? '', ...connection.fixedFlags]
-  const actions = new ActionRunner({ program, environment: connection.fixedEnvironment, folder })
+  const print = (text: string): void => void stderr.write(text)
+  const actions = new ActionRunner({ program, environment: connection.fixedEnvironment, folder, print })
   const server = new PageServer({ connection, actions, files, clock, random: new SystemRandom() })
   try {
     const { address, entrance } = await server.listen(parseUint(flags.maybe('port') ?? '0', 10, 16))

@@ -78,6 +78,7 @@ export class PageServer {
   async close(): Promise<void> {
     this.#http.close()
     this.#http.closeAllConnections()
+    this.#options.actions.interruptAll()
     for (const socket of this.#sockets.clients) socket.terminate()
     await Promise.all(this.#streams)
   }
@@ -97,6 +98,7 @@ export class PageServer {
     if (target.startsWith('api/')) return await this.#read(target.slice('api/'.length), response)
     const name = target.split('?')[0] || 'index.html'
     if (name === 'session') return sendJson(response, 200, this.#options.connection.session)
+    if (name === 'failures') return sendJson(response, 200, this.#options.actions.failures.list)
     const file = this.#options.files.get(name)
     if (!file) return sendJson(response, 404, { message: 'page not found' })
     const takesGzip = /\bgzip\b/.test(String(headers['accept-encoding']))

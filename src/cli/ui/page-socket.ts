@@ -10,6 +10,8 @@ import { CliError } from '../line/cli-error.ts'
 
 /** With more unread messages than this, the socket is not read any further. */
 const QUEUED_MESSAGES = 16
+/** A browser repeats this close code in its answer. One that has closed first sends none, or another (RFC 6455, section 7.4.1). */
+const NORMAL_CLOSURE = 1000
 
 export class PageSocket {
   readonly #socket: WebSocket
@@ -46,7 +48,15 @@ export class PageSocket {
 
   end(end: StreamEnd): void {
     this.#socket.send(JSON.stringify(end), () => {})
-    this.#socket.close()
+    this.#socket.close(NORMAL_CLOSURE)
+  }
+
+  /** Like `end`. @returns whether the page was still there to get it */
+  async deliver(end: StreamEnd): Promise<boolean> {
+    if (this.#socket.readyState !== this.#socket.OPEN) return false
+    const code = new Promise<number>((resolve) => this.#socket.once('close', resolve))
+    this.end(end)
+    return (await code) === NORMAL_CLOSURE
   }
 }
 
@@ -61,9 +71,10 @@ export function parsePageRequest(message: string | Buffer): PageRequest {
   const request = parseFields(message)
   if (request.kind === 'get') return { kind: 'get', path: text(request, 'path') }
   if (request.kind === 'act') return { kind: 'act', act: parseAction(fields(request.act)) }
+  if (request.kind === 'dismiss') return { kind: 'dismiss', id: whole(request, 'id', 1) }
   if (request.kind === 'terminal')
     return { kind: 'terminal', taskId: name(request, 'taskId'), size: size(fields(request.size)) }
-  throw invalid('kind', 'get, act or terminal')
+  throw invalid('kind', 'get, act, dismiss or terminal')
 }
 
 /** @throws {CliError} */

@@ -28,7 +28,7 @@ export async function serveStream(opened: WebSocket, sources: StreamSources): Pr
   const socket = new PageSocket(opened)
   try {
     const message = await socket.receive()
-    if (message !== undefined) socket.end({ exitCode: await serve(parsePageRequest(message), socket, sources) })
+    if (message !== undefined) await serve(parsePageRequest(message), socket, sources)
   } catch (error) {
     socket.end({ exitCode: 1, error: problemText(error) })
   }
@@ -42,15 +42,18 @@ export function problemText(error: unknown): string {
   return errorMessage(error).replace(/^Error response from daemon: /, '')
 }
 
-/** @returns the exit code */
-function serve(request: PageRequest, socket: PageSocket, sources: StreamSources): Promise<number> {
+async function serve(request: PageRequest, socket: PageSocket, sources: StreamSources): Promise<void> {
+  const { connection, actions, clock } = sources
   switch (request.kind) {
     case 'get':
-      return relay(request.path, socket, sources)
+      return socket.end({ exitCode: await relay(request.path, socket, sources) })
     case 'act':
-      return sources.actions.run(request.act, socket)
+      return await actions.serve(request.act, socket, clock)
+    case 'dismiss':
+      actions.failures.dismiss(request.id)
+      return socket.end({ exitCode: 0 })
     case 'terminal':
-      return sources.connection.use((client) => runTerminal(request, socket, client, sources.clock))
+      return socket.end({ exitCode: await connection.use((client) => runTerminal(request, socket, client, clock)) })
   }
 }
 

@@ -10,6 +10,7 @@ import { TerminalDialog, type TerminalTarget } from '../terminal/terminal-dialog
 import { ActionDialog } from './action-dialog.tsx'
 import { actionTexts, type PlainAction } from './action-texts.ts'
 import { DeployDialog, type Draft } from './deploy-dialog.tsx'
+import { FailureNotices } from './failure-notices.tsx'
 
 type Offer =
   | PlainAction
@@ -33,6 +34,7 @@ export function ActionHost({ children }: { readonly children: ComponentChildren 
   return (
     <OpenContext.Provider value={setOffer}>
       {children}
+      <FailureNotices />
       {offer?.kind === 'deploy' && <DeployDialog stack={offer.stack} drafts={drafts} onClose={close} />}
       {offer?.kind === 'terminal' && <TerminalDialog target={offer.target} onClose={close} />}
       {offer && offer.kind !== 'deploy' && offer.kind !== 'terminal' && <ActionDialog action={offer} onClose={close} />}

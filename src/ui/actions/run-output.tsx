@@ -1,12 +1,12 @@
 // Runs an action, and shows the output and the result of its command.
 
 import type { VNode } from 'preact'
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { PageAction } from '../../api/page/actions.ts'
 import type { StreamEnd } from '../../api/page/protocol.ts'
-import { printable } from '../../lib/text/escape-units.ts'
-import { openStream } from '../client/open-stream.ts'
+import { openSocket, openStream } from '../client/open-stream.ts'
 import type { Condition } from '../model/conditions.ts'
+import { outputText } from '../model/texts.ts'
 import { Badge } from '../parts/badge.tsx'
 
 export interface Run {
@@ -23,7 +23,15 @@ const OUTPUT_CHARACTERS_MAX = 200_000
 export function useRun(): readonly [Run | undefined, (action?: PageAction) => void] {
   const [run, setRun] = useState<Run>()
   const current = useRef<AbortController | undefined>(undefined)
-  useEffect(() => () => current.current?.abort(), [])
+  // The socket is opened ahead, so that the click itself sends the request. A tab that closes right after it could not finish a handshake.
+  const spare = useRef<WebSocket | undefined>(undefined)
+  useLayoutEffect(() => {
+    spare.current = openSocket()
+    return () => {
+      spare.current?.close()
+      current.current?.abort()
+    }
+  }, [])
   const start = (action?: PageAction): void => {
     current.current?.abort()
     setRun(action && { action, output: '' })
@@ -36,7 +44,9 @@ export function useRun(): readonly [Run | undefined, (action?: PageAction) => vo
       output = (output + decoder.decode(data, { stream: true })).slice(-OUTPUT_CHARACTERS_MAX)
       setRun({ action, output })
     }
-    void openStream({ kind: 'act', act: action }, onData, signal).ended.then((end) => {
+    const socket = spare.current && spare.current.readyState <= WebSocket.OPEN ? spare.current : undefined
+    spare.current = openSocket()
+    void openStream({ kind: 'act', act: action }, onData, signal, { socket }).ended.then((end) => {
       if (!signal.aborted) setRun({ action, output, end })
     })
   }
@@ -55,12 +65,12 @@ export function RunOutput({ run, success }: { readonly run: Run; readonly succes
       {run.output && (
         // biome-ignore lint/a11y/noNoninteractiveTabindex: a keyboard can scroll only what takes the focus
         <pre ref={element} class="output" tabIndex={0}>
-          {run.output.replace(/[^\r\n\t]+/g, printable)}
+          {outputText(run.output)}
         </pre>
       )}
       <p role="status" class="verdict">
         <Badge {...(success ? { word: success, tone: 'good' } : verdictOf(run))} />
-        {run.end?.error ?? (!run.end && !isPlan && 'Closing this dialog ends only the wait.')}
+        {run.end?.error ?? (!run.end && !isPlan && 'It goes on if you close this dialog.')}
       </p>
     </>
   )

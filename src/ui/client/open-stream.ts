@@ -9,6 +9,12 @@ import {
 } from '../../api/page/protocol.ts'
 import { ENDED } from './use-json.ts'
 
+export interface StreamOptions {
+  readonly onStart?: (start: StreamStart) => void
+  /** an unused one from `openSocket` */
+  readonly socket?: WebSocket | undefined
+}
+
 export interface Stream {
   /** Resolves when the stream has ended, or as soon as the signal aborts. It never rejects. */
   readonly ended: Promise<StreamEnd>
@@ -16,17 +22,25 @@ export interface Stream {
   send(message: Uint8Array<ArrayBuffer> | TerminalSize): void
 }
 
+export function openSocket(): WebSocket {
+  const token = location.pathname.split('/')[1] ?? ''
+  return new WebSocket(`ws://${location.host}${SOCKET.path}`, [SOCKET.protocol, token])
+}
+
+/** The request of an action is sent even if the signal aborts before the socket is open. */
 export function openStream(
   request: PageRequest,
   onData: (data: Uint8Array) => void,
   signal: AbortSignal,
-  onStart?: (start: StreamStart) => void,
+  { onStart, socket = openSocket() }: StreamOptions = {},
 ): Stream {
-  const token = location.pathname.split('/')[1] ?? ''
-  const socket = new WebSocket(`ws://${location.host}${SOCKET.path}`, [SOCKET.protocol, token])
   socket.binaryType = 'arraybuffer'
   let end: StreamEnd = { exitCode: 1, error: ENDED }
-  socket.onopen = () => socket.send(JSON.stringify(request))
+  socket.onopen = () => {
+    socket.send(JSON.stringify(request))
+    if (signal.aborted) socket.close()
+  }
+  if (socket.readyState === WebSocket.OPEN) socket.send(JSON.stringify(request))
   socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
     if (signal.aborted) return
     if (typeof data !== 'string') return onData(new Uint8Array(data))
@@ -38,7 +52,7 @@ export function openStream(
     // Does not wait for the `close` event, which needs an answer from the other side, and that side may be frozen.
     const finish = (): void => {
       signal.removeEventListener('abort', finish)
-      socket.close()
+      if (request.kind !== 'act' || socket.readyState !== WebSocket.CONNECTING) socket.close()
       resolve(end)
     }
     socket.onclose = finish

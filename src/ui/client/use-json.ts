@@ -20,6 +20,11 @@ const LEAST_PAUSE_MS = 700
  * @param pauseMs minimum time between requests, even after a trigger
  */
 export function useJson<T>(path: string | undefined, everyMs: number, trigger?: unknown, pauseMs = 0): Loaded<T> {
+  return usePolled(path && `api${path}`, everyMs, trigger, pauseMs)
+}
+
+/** Like `useJson`, for a path that is relative to the page. */
+export function usePolled<T>(path: string | undefined, everyMs: number, trigger?: unknown, pauseMs = 0): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T> & { readonly path?: string }>({})
   const wake = useRef(new AbortController())
   const pause = useRef(0)
@@ -31,7 +36,7 @@ export function useJson<T>(path: string | undefined, everyMs: number, trigger?: 
     const onVisibility = (): void => wake.current.abort()
     document.addEventListener('visibilitychange', onVisibility, { signal: stop.signal })
     const read = async (): Promise<void> => {
-      const next = await getJson<T>(`api${path}`, stop.signal).then(
+      const next = await getJson<T>(path, stop.signal).then(
         (value) => ({ value, error: undefined }),
         (error: unknown) => ({ error: errorMessage(error) }),
       )

@@ -4,6 +4,7 @@ import { type AuditRecord, isRollback, shortPath } from '../../api/cluster/audit
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { type Snapshot, shortName } from './snapshot.ts'
 
@@ -29,6 +30,11 @@ export function jobText({ Running, Completed = 0 }: OverviewService): string {
 /** Formats a message of the API as a sentence, with a capital letter and a full stop. */
 export function sentenceText(message: string): string {
   return message.replace(/^(?!swarm)./, (first) => first.toUpperCase()).replace(/(?<![.!?])$/, '.')
+}
+
+/** A command's output, with its escape codes as text. */
+export function outputText(output: string): string {
+  return output.replace(/[^\r\n\t]+/g, printable)
 }
 
 /** Formats the value of the spec's field at `path`. */

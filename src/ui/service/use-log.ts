@@ -88,7 +88,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
       if (isBroken) show({ state: range.follow ? 'live' : 'loading', problem: undefined })
       isBroken = false
     })
-    const { error } = await openStream({ kind: 'get', path: `${path}?${parameters}` }, onData, signal, onStart).ended
+    const { error } = await openStream({ kind: 'get', path: `${path}?${parameters}` }, onData, signal, { onStart }).ended
     recovery.cancel()
     if (error === undefined && !(range.follow && isEndless)) return true
     isBroken = true
