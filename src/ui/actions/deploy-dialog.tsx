@@ -33,6 +33,11 @@ export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNo
     setFields((before) => ({ ...before, ...change }))
     start()
   }
+  const read = (input: HTMLInputElement): void => {
+    void input.files?.[0]?.text().then((file) => edit({ file }))
+    // A browser reports no change if the user chooses the file that the input has already, although its contents may be new.
+    input.value = ''
+  }
   const next = planExitCode(run) === CHANGES_EXIT_CODE ? 'deploy' : 'plan'
   const isDeployed = run?.action.kind === 'deploy' && run.end?.exitCode === 0
   useLayoutEffect(() => {
@@ -63,11 +68,7 @@ export function DeployDialog({ stack, drafts, onClose }: DeployDialogProps): VNo
             )}
             <label class="field">
               Open a file
-              <input
-                type="file"
-                accept=".yml,.yaml,.json"
-                onChange={({ currentTarget }) => void currentTarget.files?.[0]?.text().then((file) => edit({ file }))}
-              />
+              <input type="file" accept=".yml,.yaml,.json" onChange={({ currentTarget }) => read(currentTarget)} />
             </label>
           </div>
           <label class="field">
