@@ -263,6 +263,8 @@ t.test('a wrong order is refused with its cause', async (t) => {
     [{ kind: 'post' }, /invalid kind/],
     [action({ kind: 'remove', service: 'web' }), /invalid kind/],
     [action({ kind: 'restart', service: '--image=other' }), /invalid service/],
+    [action({ kind: 'start', stack: 'shop', service: 'blog_web' }), /invalid service/],
+    [action({ kind: 'start', stack: 'shop', service: 'shop_--wait' }), /invalid service/],
     [action({ kind: 'drain', node: '-h' }), /invalid node/],
     [action({ kind: 'run-job', service: '' }), /invalid service/],
     [action({ kind: 'scale', service: 'web=0', replicas: 1 }), /invalid service/],

@@ -59,6 +59,27 @@ t.test('an overview has the running tasks, and none of the history', async (t) =
   )
 })
 
+t.test('a service says whether it is stopped, and how many replicas have completed for good', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 2 })
+  t.teardown(() => cluster.stop())
+  const exits = (Condition: 'none' | 'any', Image = 'exit=100') => ({
+    TaskTemplate: { ContainerSpec: { Image }, RestartPolicy: { Condition } },
+  })
+  await cluster.create('again', { ...spec('shop'), ...exits('any') })
+  await cluster.create('each', { ...spec('shop', { Global: {} }), ...exits('none') })
+  await cluster.create('failed', { ...spec('shop'), ...exits('none', 'crash=100') })
+  await cluster.create('long', { ...spec('shop'), ...exits('none', 'exit=500000') })
+  await cluster.create('stopped', spec('shop'), { stopped: { since: '2026-01-01T00:00:00Z', index: 1 } })
+  await cluster.clock.advance(600_000)
+  t.match(new Overview(scopedView(cluster.store, VIEWER)).nextLine('n1').Services, [
+    { Name: 'again', Completed: 0, Stopped: false },
+    { Name: 'each', Completed: 2, Running: 0, Desired: 0 },
+    { Name: 'failed', Completed: 0 },
+    { Name: 'long', Completed: 2, Running: 0, Desired: 2 },
+    { Name: 'stopped', Stopped: true, Desired: 0 },
+  ])
+})
+
 t.test('a viewer sees that a task is outdated, also by a variable whose value is hidden from him', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   t.teardown(() => cluster.stop())

@@ -38,8 +38,13 @@ export interface OverviewService {
   readonly Desired: number
   /** the host outside the cluster that the service stands for */
   readonly External?: string
-  /** only for a job: the tasks of its last run that have succeeded */
+  /**
+   * For a job, the tasks of its last run that have succeeded. Otherwise the replicas that have exited with 0 and get no successor; 0.9.0
+   * does not send these.
+   */
   readonly Completed?: number
+  /** whether `compose stop` keeps the service from running; 0.9.0 does not send it */
+  readonly Stopped?: boolean
   /** Docker's `UpdateStatus.State`; empty before the first update */
   readonly Update: string
   /** Docker's `Version.Index` */

@@ -5,10 +5,18 @@ import type { Action } from '../rbac/rights.ts'
 export type PageAction =
   | { readonly kind: 'scale'; readonly service: string; readonly replicas: number }
   | { readonly kind: 'restart' | 'roll-back' | 'run-job'; readonly service: string }
+  | StartAction
   | { readonly kind: 'roll-back-stack'; readonly stack: string; readonly release: number }
   | { readonly kind: 'drain' | 'activate'; readonly node: string }
   /** `file` is the text of a Compose file. `deploy` executes the plan that `plan` has shown for the same fields, or fails. */
   | ({ readonly kind: 'plan' | 'deploy'; readonly stack: string; readonly file: string } & PlanChoices)
+
+export interface StartAction {
+  readonly kind: 'start'
+  readonly stack: string
+  /** the full name, which begins with that of the stack */
+  readonly service: string
+}
 
 /** The flags of `stack plan` for each choice. */
 const PLAN_FLAGS = {
@@ -27,6 +35,7 @@ export const REQUIRED_RIGHTS: Readonly<Record<PageAction['kind'], Action>> = {
   restart: 'operate',
   'roll-back': 'operate',
   'run-job': 'operate',
+  start: 'operate',
   'roll-back-stack': 'operate',
   drain: 'administer',
   activate: 'administer',
@@ -50,6 +59,8 @@ export function argumentsOf(action: PageAction): readonly string[] {
       return ['service', 'rollback', action.service]
     case 'run-job':
       return ['job', 'run', action.service]
+    case 'start':
+      return ['compose', '-p', action.stack, 'start', action.service.slice(`${action.stack}_`.length)]
     case 'roll-back-stack':
       return ['stack', 'rollback', action.stack, String(action.release)]
     case 'drain':

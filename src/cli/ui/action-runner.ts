@@ -35,7 +35,7 @@ interface Run {
   readonly socket: PageSocket
   /** sends Ctrl-C to the command */
   readonly interruption: AbortController
-  /** Whether the command has written to standard output, which it does when the cluster has its change. */
+  /** Whether the cluster has the change. A command writes to standard output only then, except for a deployment. */
   isWaiting: boolean
   lastOutput: Buffer
 }
@@ -52,8 +52,13 @@ export class ActionRunner {
   readonly #runs = new Set<Run>()
 
   constructor(options: ActionRunnerOptions) {
-    // COMPOSE_PROFILES is removed, because it would select services of a file without the user seeing it.
-    const { COMPOSE_PROFILES: _profiles, ...environment } = options.environment
+    // These would select services or files without the user seeing it.
+    const {
+      COMPOSE_PROFILES: _profiles,
+      COMPOSE_FILE: _file,
+      COMPOSE_ENV_FILES: _env,
+      ...environment
+    } = options.environment
     this.#options = { ...options, environment }
     this.failures = new UnseenFailures(options.print ?? (() => {}))
   }
@@ -83,6 +88,8 @@ export class ActionRunner {
     const folder = mkdtempSync(join(this.#options.folder, 'act-'))
     this.#runs.add(run)
     try {
+      // Without a file here, `compose start` would read one of the folders above, where other users can write.
+      writeFileSync(join(folder, COMPOSE_FILE), 'file' in action ? action.file : 'services: {}\n')
       return await ('file' in action ? this.#withFile(action, folder, run) : this.#command(action, folder, run))
     } finally {
       this.#runs.delete(run)
@@ -105,7 +112,6 @@ export class ActionRunner {
       .digest('hex')
     const planFile = join(folder, 'plan.json')
     requireSelfContained(action.file, { stack: action.stack, environment: this.#options.environment })
-    writeFileSync(join(folder, COMPOSE_FILE), action.file)
     if (action.kind === 'deploy') {
       const plan = this.#plans.get(key)
       if (!plan) throw new CliError('there is no plan for this file: make the plan first')
@@ -125,7 +131,7 @@ export class ActionRunner {
     run.interruption.signal.addEventListener('abort', () => child.kill('SIGINT'))
     const relay = async (output: Readable): Promise<void> => {
       for await (const chunk of output) {
-        run.isWaiting ||= output === child.stdout
+        run.isWaiting ||= output === child.stdout && action.kind !== 'deploy'
         run.lastOutput = Buffer.concat([run.lastOutput, chunk as Buffer]).subarray(-LAST_OUTPUT_BYTES)
         await run.socket.send(chunk as Buffer)
       }

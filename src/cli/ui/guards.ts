@@ -38,6 +38,7 @@ const READABLE: readonly (readonly string[])[] = [
   'swarmd/audit',
   'swarmd/stacks/*/releases',
   'swarmd/stacks/*/releases/*',
+  'services',
   'services/*',
   'services/*/logs',
   'tasks',

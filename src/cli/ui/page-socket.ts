@@ -91,6 +91,12 @@ function parseAction(given: Fields): PageAction {
     case 'roll-back':
     case 'run-job':
       return { kind, service: name(given, 'service') }
+    case 'start': {
+      const [stack, service] = [name(given, 'stack'), name(given, 'service')]
+      if (!service.startsWith(`${stack}_`) || !NAME.test(service.slice(`${stack}_`.length)))
+        throw invalid('service', 'the name of its stack, "_" and a name of its own')
+      return { kind, stack, service }
+    }
     case 'roll-back-stack':
       return { kind, stack: name(given, 'stack'), release: whole(given, 'release', 1) }
     case 'drain':

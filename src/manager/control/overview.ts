@@ -5,7 +5,7 @@ import type { OverviewJson, OverviewNode, OverviewService, OverviewTask } from '
 import { externalHost } from '../../api/services/external-host.ts'
 import { isTerminal, type PortConfig } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
-import { servingCount } from '../problems/slot-conditions.ts'
+import { completedCount, servingCount } from '../problems/slot-conditions.ts'
 import { storedObject, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { isJob } from '../tasks/service-settings.ts'
@@ -126,7 +126,8 @@ function overviewService(view: StoreView, service: Service): OverviewService {
     Running: servingCount(view, service),
     Desired: DesiredTasks,
     ...(External && { External }),
-    ...(isJob(spec) && { Completed: CompletedTasks }),
+    Completed: isJob(spec) ? CompletedTasks : completedCount(view, service),
+    Stopped: service.stopped !== undefined,
     Update: updateStatus?.State ?? '',
     Version: meta.version,
     Networks: networks.flatMap((network) => network?.spec.Name ?? []),

@@ -25,6 +25,13 @@ export function servingCount(view: StoreView, service: Service): number {
   return slotTasks(view, service).filter((tasks) => tasks.some(isReached)).length
 }
 
+/** How many slots have a last task that has exited with 0, and get no other. */
+export function completedCount(view: StoreView, service: Service): number {
+  if (!view.tasksOfService(service.id).some(({ status }) => status.state === 'complete')) return 0
+  // The time matters only for the other conditions.
+  return slotConditions(view, service, 0).filter(({ kind, serving }) => kind === 'complete' && !serving).length
+}
+
 export function isLoop(slot: EvaluatedSlot): slot is CrashLoop {
   return slot.kind === 'failing'
 }

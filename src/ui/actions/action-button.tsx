@@ -25,6 +25,7 @@ const ICONS: Partial<Record<PlainAction['kind'], IconName>> = {
   'roll-back': 'back',
   'roll-back-stack': 'back',
   'run-job': 'run',
+  start: 'run',
 }
 
 export function ActionHost({ children }: { readonly children: ComponentChildren }): VNode {

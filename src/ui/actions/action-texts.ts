@@ -26,6 +26,12 @@ export function actionTexts(action: PlainAction): ActionTexts {
       }
     case 'run-job':
       return { verb: 'Run', object: action.service, effect: 'The job runs once, now. Its schedule does not change.' }
+    case 'start':
+      return {
+        verb: 'Start',
+        object: action.service,
+        effect: 'It continues as it was before the stop. Stopped services that it depends on start too.',
+      }
     case 'roll-back-stack':
       return {
         verb: 'Roll back',

@@ -13,6 +13,7 @@ import { applyOverview, type Snapshot } from '../model/snapshot.ts'
 import { clock } from './clock.ts'
 import { byLines, openStream } from './open-stream.ts'
 import type { Loaded } from './use-json.ts'
+import { useOlderStates } from './use-older-states.ts'
 
 export interface Cluster {
   /** the cluster's current state; each change gives a new object, so it can be passed to `useJson` as its `trigger` */
@@ -55,7 +56,7 @@ export function useSnapshot(): Followed {
     void follow(setFollowed, stop.signal)
     return () => stop.abort()
   }, [])
-  return followed
+  return { ...followed, snapshot: useOlderStates(followed.snapshot) }
 }
 
 async function follow(show: (followed: Followed) => void, signal: AbortSignal): Promise<void> {

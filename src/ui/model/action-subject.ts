@@ -1,7 +1,8 @@
 // Finds an action's target object, and the reason why the action is blocked. A command refers to its object by name, and others may remove,
 // replace or change that object while a dialog is open.
 
-import type { PageAction } from '../../api/page/actions.ts'
+import type { OverviewService } from '../../api/observe/overview.ts'
+import type { PageAction, StartAction } from '../../api/page/actions.ts'
 import type { ServiceJson } from '../../api/responses/docker-json.ts'
 import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { type Snapshot, serviceNamed, servicesOf } from './snapshot.ts'
@@ -26,6 +27,11 @@ export function subjectOf(action: PageAction, snapshot: Snapshot): Subject {
 export function replacedReason(opened: Subject, { noun, id }: Subject): string | undefined {
   if (id === undefined) return `This ${noun} was removed.`
   return id === opened.id ? undefined : `This ${noun} was removed, and another one has its name now.`
+}
+
+/** The action that starts the service, if it is stopped. `compose start` cannot name a service outside a stack. */
+export function startOf({ Name, Stack, Stopped }: OverviewService): StartAction | undefined {
+  return Stopped && Name.startsWith(`${Stack}_`) ? { kind: 'start', stack: Stack, service: Name } : undefined
 }
 
 /** Compares specs and not versions, because each step of an update raises the version. */

@@ -27,15 +27,29 @@ export function taskCondition(task: OverviewTask, node: OverviewNode | undefined
 
 /** @param problems the problems of the whole cluster */
 export function serviceCondition(service: OverviewService, problems: readonly ProblemJson[]): Condition {
-  const { ID, Mode, Update, Running, Desired } = service
+  const { ID, Mode, Update, Running, Desired, Stopped } = service
   const tone = toneOf(problems.filter((problem) => problem.Object.ID === ID))
   if (tone !== 'good') return { word: tone === 'critical' ? 'failing' : 'degraded', tone }
+  if (Stopped) return { word: 'stopped', tone: 'idle' }
   if (Update === 'updating') return { word: 'updating', tone: 'busy' }
   if (Update === 'rollback_started') return { word: 'rolling back', tone: 'busy' }
   if (Mode === 'job') return Running > 0 ? { word: 'running', tone: 'busy' } : { word: 'job', tone: 'idle' }
-  if (Running !== Desired) return { word: 'converging', tone: 'busy' }
+  if (isCompleted(service)) return { word: 'completed', tone: 'idle' }
+  if (Running !== wantedRunning(service)) return { word: 'converging', tone: 'busy' }
   if (service.External) return { word: 'external', tone: 'good' }
-  return Desired === 0 ? { word: 'stopped', tone: 'idle' } : { word: 'running', tone: 'good' }
+  if (Desired > 0) return { word: 'running', tone: 'good' }
+  return { word: Mode === 'replicated' && Stopped === false ? 'scaled to 0' : 'no tasks', tone: 'idle' }
+}
+
+/** Whether every replica of a service that is no job has done its work. */
+export function isCompleted(service: OverviewService): boolean {
+  const { Mode, Running, Completed = 0, Stopped } = service
+  return Mode !== 'job' && !Stopped && Completed > 0 && Running === 0 && wantedRunning(service) === 0
+}
+
+/** `Desired` includes the completed replicas, except in a global service. */
+function wantedRunning({ Mode, Desired, Completed = 0 }: OverviewService): number {
+  return Mode === 'global' ? Desired : Math.max(0, Desired - Completed)
 }
 
 export function nodeCondition({ State, Availability }: OverviewNode): Condition {

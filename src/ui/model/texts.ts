@@ -4,8 +4,10 @@ import { type AuditRecord, isRollback, shortPath } from '../../api/cluster/audit
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
+import { countText } from '../../lib/text/count-text.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { isCompleted } from './conditions.ts'
 import { type Snapshot, shortName } from './snapshot.ts'
 
 const DURATION_PATH = /\.(Delay|Monitor|Window|Timeout|(Start)?Interval|(Start|StopGrace)Period)$/
@@ -25,6 +27,21 @@ export function coresText(cores: number): string {
 /** The tasks of the job's last run. */
 export function jobText({ Running, Completed = 0 }: OverviewService): string {
   return Running > 0 ? `${Running} running, ${Completed} completed` : `${Completed} completed`
+}
+
+/** The counts of a service that is no job. @param noun what is counted, if the text must name it */
+export function replicasText(service: OverviewService, noun?: string): string {
+  const { Running, Desired, Completed = 0, Stopped } = service
+  if (Stopped) return noun ? `no ${noun} runs` : '–'
+  if (isCompleted(service)) return `${Completed} completed`
+  const running = `${Running} of ${noun ? countText(Desired, noun) : Desired}`
+  return Completed > 0 ? `${running}, ${Completed} completed` : running
+}
+
+/** Counts the services that are meant to run nothing now, such as `2 stopped`. */
+export function restingTexts(services: readonly OverviewService[]): readonly string[] {
+  const counts = { stopped: services.filter(({ Stopped }) => Stopped), completed: services.filter(isCompleted) }
+  return Object.entries(counts).flatMap(([word, { length }]) => (length > 0 ? `${length} ${word}` : []))
 }
 
 /** Formats a message of the API as a sentence, with a capital letter and a full stop. */

@@ -1,10 +1,12 @@
 // The first view: what is wrong, then where everything runs.
 
 import type { VNode } from 'preact'
+import type { OverviewService } from '../../api/observe/overview.ts'
 import { downText, type HintJson, type StatusJson } from '../../api/observe/problems.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { DeployButton } from '../actions/action-button.tsx'
 import { useCluster } from '../client/use-cluster.ts'
+import { restingTexts } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { PageHead } from '../parts/page-head.tsx'
@@ -19,7 +21,7 @@ export function Overview(): VNode {
   const count = status.error === undefined ? status.value?.Problems.length : undefined
   return (
     <>
-      <PageHead title="Overview" facts={status.value ? totalsOf(status.value) : ['…']}>
+      <PageHead title="Overview" facts={status.value ? totalsOf(status.value, services) : ['…']}>
         <DeployButton stack="" />
       </PageHead>
       <p class="unseen" role="status">
@@ -80,10 +82,11 @@ function Hint({ Summary, Advice, Command }: HintJson): VNode {
   )
 }
 
-function totalsOf({ Nodes, Services, Tasks }: StatusJson): readonly string[] {
+function totalsOf({ Nodes, Services, Tasks }: StatusJson, services: readonly OverviewService[]): readonly string[] {
   return [
     `${Nodes.Ready} of ${countText(Nodes.Total, 'node')} ready`,
     `${Services.Whole} of ${countText(Services.Total, 'service')} with all replicas`,
+    ...restingTexts(services),
     `${Tasks.Running} of ${countText(Tasks.Desired, 'task')} running`,
   ]
 }

@@ -9,7 +9,7 @@ import { apiPath, useJson } from '../client/use-json.ts'
 import { serviceCondition } from '../model/conditions.ts'
 import { linkTo } from '../model/place.ts'
 import { shortName } from '../model/snapshot.ts'
-import { bytesText, coresText, imageText, jobText } from '../model/texts.ts'
+import { bytesText, coresText, imageText, jobText, replicasText } from '../model/texts.ts'
 import { Badge } from './badge.tsx'
 import { Meter } from './meter.tsx'
 import { Table, useShowMore } from './table.tsx'
@@ -41,7 +41,7 @@ export function ServiceTable({ services, stack = '' }: ServiceTableProps): VNode
         order={{ columns: Object.keys(ORDERS), by, choose }}
       >
         {ordered.slice(0, most).map((service) => {
-          const { ID, Name, Mode, Running, Desired, Image, Ports } = service
+          const { ID, Name, Mode, Running, Image, Ports } = service
           const used = Running > 0 ? usage.get(ID) : undefined
           return (
             <tr key={ID}>
@@ -52,7 +52,7 @@ export function ServiceTable({ services, stack = '' }: ServiceTableProps): VNode
                 <Badge {...serviceCondition(service, problems)} />
               </td>
               <td>
-                {Mode === 'job' ? jobText(service) : (service.External ?? `${Running} of ${Desired}`)}
+                {Mode === 'job' ? jobText(service) : (service.External ?? replicasText(service))}
                 {Mode === 'global' && <span class="muted"> global</span>}
               </td>
               <td>{used ? <Meter used={used.Cores} limit={used.Limits.Cores} text={coresText} /> : '–'}</td>

@@ -5,14 +5,14 @@ import { useMemo } from 'preact/hooks'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { WhyJson } from '../../api/observe/why.ts'
 import type { ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
-import { countText } from '../../lib/text/count-text.ts'
 import { ActionButton } from '../actions/action-button.tsx'
 import { useCluster, useMay } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'
+import { startOf } from '../model/action-subject.ts'
 import { serviceCondition } from '../model/conditions.ts'
 import { linkTo, OVERVIEW_LINK } from '../model/place.ts'
 import { slotsOf, taskListPauseMs } from '../model/slots.ts'
-import { imageText, jobText } from '../model/texts.ts'
+import { imageText, jobText, replicasText } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { PageHead } from '../parts/page-head.tsx'
 import { ProblemList } from '../parts/problem-list.tsx'
@@ -35,7 +35,7 @@ const EVERY_MS = 10_000
 
 export function ServiceView({ service }: { readonly service: OverviewService }): VNode {
   const { snapshot, status } = useCluster()
-  const { ID, Name, Stack, Mode, Image, Ports, Running, Desired, Version, External } = service
+  const { ID, Name, Stack, Mode, Image, Ports, Desired, Version, External } = service
   const problems = status.value?.Problems.filter((problem) => problem.Object.ID === ID) ?? []
   const current = [...snapshot.tasks.values()].filter(({ ServiceID }) => ServiceID === ID)
   const changes = JSON.stringify([service, current])
@@ -45,6 +45,7 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
   const tasks = useJson<readonly TaskJson[]>(apiPath`/tasks?filters=${filters}`, EVERY_MS, changes, pauseMs)
   const why = useJson<WhyJson>(apiPath`/swarmd/why?type=service&of=${ID}&limit=100`, EVERY_MS, changes, pauseMs)
   const slots = useMemo(() => slotsOf(tasks.value ?? [], snapshot), [tasks.value, snapshot.nodes])
+  const start = startOf(service)
   const mayReadLogs = useMay('logs')
   const isAdmin = useMay('administer')
   return (
@@ -57,11 +58,7 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
         ]}
         condition={serviceCondition(service, problems)}
         facts={[
-          Mode === 'job'
-            ? jobText(service)
-            : External
-              ? `stands for ${External}`
-              : `${Running} of ${countText(Desired, 'replica')}`,
+          Mode === 'job' ? jobText(service) : External ? `stands for ${External}` : replicasText(service, 'replica'),
           Mode === 'global' && 'global',
           <code key="image" title={Image}>
             {imageText(Image)}
@@ -69,10 +66,13 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
           Ports.length > 0 && <code>{Ports.join(', ')}</code>,
         ]}
       >
-        {Mode === 'replicated' && !External && (
+        {start && <ActionButton action={start} />}
+        {Mode === 'replicated' && !External && !start && (
           <ActionButton action={{ kind: 'scale', service: Name, replicas: Desired }} />
         )}
-        {!External && <ActionButton action={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />}
+        {!External && !start && (
+          <ActionButton action={{ kind: Mode === 'job' ? 'run-job' : 'restart', service: Name }} />
+        )}
         {details?.PreviousSpec && <ActionButton action={{ kind: 'roll-back', service: Name }} />}
       </PageHead>
       {problems.length > 0 && (

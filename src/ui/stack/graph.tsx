@@ -6,7 +6,7 @@ import type { RouteJson } from '../../api/http/route-json.ts'
 import type { OverviewService } from '../../api/observe/overview.ts'
 import type { VolumeJson } from '../../api/volumes/json.ts'
 import { useCluster } from '../client/use-cluster.ts'
-import { serviceCondition } from '../model/conditions.ts'
+import { isCompleted, serviceCondition } from '../model/conditions.ts'
 import { linkTo } from '../model/place.ts'
 import { shortName } from '../model/snapshot.ts'
 import { type Box, stackGraph } from '../model/stack-graph.ts'
@@ -64,9 +64,7 @@ export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
       >
         <Icon name={tone} />
         {name}
-        <span class="muted">
-          {service.Mode === 'job' ? 'job' : service.External ? 'external' : `${service.Running}/${service.Desired}`}
-        </span>
+        <span class="muted">{captionOf(service)}</span>
         <span class="unseen">{`, ${word}${ties.join('')}`}</span>
       </a>
     )
@@ -106,6 +104,14 @@ export function Graph({ stack, services, routes, volumes }: GraphProps): VNode {
       {more}
     </>
   )
+}
+
+function captionOf(service: OverviewService): string {
+  const { Stopped, Mode, External, Running, Desired } = service
+  if (Stopped) return 'stopped'
+  if (Mode === 'job') return 'job'
+  if (isCompleted(service)) return 'completed'
+  return External ? 'external' : `${Running}/${Desired}`
 }
 
 function curve(from: Box, to: Box): string {

@@ -6,7 +6,9 @@ import type { RouteJson } from '../../api/http/route-json.ts'
 import type { VolumeJson } from '../../api/volumes/json.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { ActionButton } from '../actions/action-button.tsx'
-import { runCondition, type Tone } from '../model/conditions.ts'
+import { useCluster } from '../client/use-cluster.ts'
+import { startOf } from '../model/action-subject.ts'
+import { type Condition, runCondition, type Tone } from '../model/conditions.ts'
 import { linkTo } from '../model/place.ts'
 import { shortName } from '../model/snapshot.ts'
 import { bytesText } from '../model/texts.ts'
@@ -21,6 +23,11 @@ export function RouteTable({
   readonly routes: readonly RouteJson[]
   readonly stack: string
 }): VNode {
+  const { services } = useCluster().snapshot
+  const servedBy = (id: string, tasks: number): Condition =>
+    services.get(id)?.Stopped
+      ? { word: 'stopped', tone: 'idle' }
+      : { word: countText(tasks, 'task'), tone: tasks > 0 ? 'good' : 'critical' }
   return (
     <Table label="routes" columns={['Address', 'Service', 'Port', 'Served by', 'Errors', 'Certificate']}>
       {routes.map(({ URL, Service, ServiceID, Port, Tasks, External, Certificate, Errors, Problems }, index) => (
@@ -37,7 +44,7 @@ export function RouteTable({
             <a href={linkTo('service', Service)}>{shortName(Service, stack)}</a>
           </td>
           <td>{Port > 0 ? Port : '–'}</td>
-          <td>{External ?? <Badge word={countText(Tasks, 'task')} tone={Tasks > 0 ? 'good' : 'critical'} />}</td>
+          <td>{External ?? <Badge {...servedBy(ServiceID, Tasks)} />}</td>
           <td>
             {Errors ? (
               <>
@@ -68,7 +75,7 @@ export function RouteTable({
 export function JobTable({ jobs, stack }: { readonly jobs: readonly JobJson[]; readonly stack: string }): VNode {
   return (
     <Table label="jobs" columns={['Job', 'Last run', 'Schedule', 'Next run']}>
-      {jobs.map(({ ID, Name, Schedule, TimeZone, Next, PausedBy, Runs: [last] }) => (
+      {jobs.map(({ ID, Name, Schedule, TimeZone, Runs: [last], ...plan }) => (
         <tr key={ID}>
           <th scope="row">
             <a href={linkTo('service', Name)}>{shortName(Name, stack)}</a>
@@ -80,14 +87,22 @@ export function JobTable({ jobs, stack }: { readonly jobs: readonly JobJson[]; r
             <span class="mono">{Schedule ?? '–'}</span> <span class="muted">{TimeZone}</span>
           </td>
           <td>
-            <div class="spread">
-              <span>{Next ? <Ago time={Next} /> : PausedBy ? `paused by ${PausedBy}` : '–'}</span>
-              <ActionButton action={{ kind: 'run-job', service: Name }} isSmall />
-            </div>
+            <NextRun ID={ID} Name={Name} {...plan} />
           </td>
         </tr>
       ))}
     </Table>
+  )
+}
+
+function NextRun({ ID, Name, Next, PausedBy }: Omit<JobJson, 'Runs'>): VNode {
+  const service = useCluster().snapshot.services.get(ID)
+  const next = Next ? <Ago time={Next} /> : PausedBy ? `paused by ${PausedBy}` : '–'
+  return (
+    <div class="spread">
+      <span>{service?.Stopped ? 'stopped' : next}</span>
+      <ActionButton action={(service && startOf(service)) ?? { kind: 'run-job', service: Name }} isSmall />
+    </div>
   )
 }
 

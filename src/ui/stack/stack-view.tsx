@@ -13,6 +13,7 @@ import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, type Loaded, useJson } from '../client/use-json.ts'
 import { OVERVIEW_LINK } from '../model/place.ts'
 import { usesVolume } from '../model/stack-graph.ts'
+import { restingTexts } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { PageHead } from '../parts/page-head.tsx'
 import { ProblemList } from '../parts/problem-list.tsx'
@@ -51,7 +52,11 @@ export function StackView({ stack, services }: StackViewProps): VNode {
         title={stack}
         parents={[{ name: 'Overview', link: OVERVIEW_LINK }]}
         condition={release && { ...release, word: `release ${newest.Number} ${release.word}` }}
-        facts={[countText(services.length, 'service'), `${countText(tasks, 'task')} running`]}
+        facts={[
+          countText(services.length, 'service'),
+          ...restingTexts(services),
+          `${countText(tasks, 'task')} running`,
+        ]}
       >
         <DeployButton stack={stack} />
       </PageHead>
