@@ -7,7 +7,7 @@ import { KEPT_DETAILS } from '../../src/api/logs/log-headers.ts'
 import { compileGrep } from '../../src/api/logs/log-search.ts'
 import { LOG_LIMITS, LogBuffer } from '../../src/ui/model/log-buffer.ts'
 import { LINE_BYTES_MAX, type LogLine, LogReader } from '../../src/ui/model/log-reader.ts'
-import { gapsOf, linePieces, literalPattern } from '../../src/ui/model/log-text.ts'
+import { gapsOf, gapsOfNotice, hasClosedGap, linePieces, literalPattern } from '../../src/ui/model/log-text.ts'
 
 fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
 
@@ -159,4 +159,16 @@ t.test('the headers tell which nodes are missing, and whether the search was ign
   t.strictSame(gapsOf({ headers: {} }, 'x'), { isUnfiltered: true })
   const headers = { 'x-swarmd-grep': '1', 'x-swarmd-missing': encodeURIComponent('n2: a+b & 5%') }
   t.strictSame(gapsOf({ headers }, 'x'), { missing: 'n2: a+b & 5%' })
+})
+
+t.test('a gap closes when one of its nodes is back, not when its reason changes or another opens', async (t) => {
+  const before = { missing: 'n2: it does not answer; n3: it is down' }
+  t.ok(hasClosedGap(before, { missing: 'n3: it is down' }))
+  t.notOk(hasClosedGap(before, { missing: 'n2: it is down; n3: it is down; n4: it is down' }))
+  const unread = (...slots: number[]) => {
+    const reasons = slots.map((slot) => `task web.${slot} on node n${slot}: node n${slot} is not available`)
+    return gapsOfNotice(`rpc error: code = Unknown desc = warning: for the following reasons: ${reasons.join(', ')}`)
+  }
+  t.ok(hasClosedGap(unread(1, 2), unread(2)))
+  t.notOk(hasClosedGap(unread(1, 2), unread(2, 1)))
 })

@@ -7,6 +7,8 @@ import type { StreamStart } from '../../api/page/protocol.ts'
 export interface LogGaps {
   /** the nodes whose kept logs are missing, and why */
   readonly missing?: string
+  /** the manager's report of the tasks whose logs it could not read, and why */
+  readonly unread?: string
   /** The leader runs an older version, which ignores the search and sends all lines. */
   readonly isUnfiltered?: true
 }
@@ -19,6 +21,23 @@ export function gapsOf({ headers }: StreamStart, search: string): LogGaps {
     ...(missing && { missing: new URLSearchParams(`text=${missing}`).get('text') ?? '' }),
     ...(search !== '' && headers[GREP_HEADER] === undefined && { isUnfiltered: true }),
   }
+}
+
+/** The gap that a line of the kind `notice` reports. */
+export function gapsOfNotice(text: string): LogGaps {
+  return { unread: text.replace(/^.*? desc = (warning: )?/, '') }
+}
+
+/** Whether a node or task that was missing `before` is no longer missing. Another reason for the same gap does not count. */
+export function hasClosedGap(before: LogGaps, now: LogGaps): boolean {
+  const left = missingSources(now)
+  return missingSources(before).some((source) => !left.includes(source))
+}
+
+/** Both texts are lists of `SOURCE: REASON`. */
+export function missingSources({ missing, unread }: LogGaps): readonly string[] {
+  const entries = [...(missing?.split('; ') ?? []), ...(unread?.replace(/^.*?: /, '').split(', ') ?? [])]
+  return entries.map((entry) => entry.replace(/: .*/s, ''))
 }
 
 /** Escapes the text into a regular expression that matches it literally. Both the nodes and the page search with this expression. */

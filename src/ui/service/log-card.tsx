@@ -100,7 +100,8 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
   const { snapshot, isLive } = useCluster()
   const [tail, setTail] = useState(FIRST_TAIL)
   const path = taskId ? apiPath`/tasks/${taskId}/logs` : apiPath`/services/${service.ID}/logs`
-  const { buffer, state, hasEarlier, problem, gaps } = useLog({ path, isEndless: taskId === '', search, tail })
+  const nodes = [...snapshot.nodes.values()].map(({ State }) => State).join()
+  const { buffer, state, hasEarlier, problem, gaps } = useLog({ path, isEndless: taskId === '', search, tail }, nodes)
   const { lines = [], dropped = 0 } = buffer ?? {}
   const loadEarlier = (): void => {
     if (state !== 'loading') setTail(Math.min(LOG_LIMITS.lines, 10 * Math.max(tail, buffer?.longestTail ?? 0)))
@@ -113,6 +114,7 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
   return (
     <>
       {problem && <Warning>{problem}</Warning>}
+      {gaps?.unread && <Warning>{gaps.unread}</Warning>}
       {gaps?.missing && <Warning>The lines of earlier tasks may be missing from {gaps.missing}.</Warning>}
       {gaps?.isUnfiltered && <Warning>The leader is too old to search, so these are all lines.</Warning>}
       <LogLines buffer={buffer} nameOf={nameOf} search={search} emptyText={buffer ? noLines : 'Loading…'} />
