@@ -2,7 +2,6 @@
 
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { ADDRESS_GONE, type DataPlaneProblem } from '../api/networks/data-plane.ts'
 import { withChecksum } from '../lib/encoding/checksum.ts'
 import { errorMessage } from '../lib/errors.ts'
 import { writeFileDurably } from '../lib/files/durable-file.ts'
@@ -15,13 +14,20 @@ import { type AddressPlace, addressStatusOf } from './address-status.ts'
 import { hostOf, isLinkLocal, joinHostPort, portOf } from './addresses.ts'
 import type { Membership } from './identity/membership-file.ts'
 import { readJson } from './json-file.ts'
+import { outwardLinks } from './outward-links.ts'
 
 export type MemberAddresses = Pick<Membership, 'listenAddress' | 'advertiseAddress' | 'dataPathAddress'>
+
+/** An address of the node that the machine no longer has, and that no other replaces. */
+export interface LostAddress {
+  readonly address: string
+  readonly device: string
+}
 
 export interface AddressChange {
   /** The node's new addresses; undefined if they have not changed. */
   readonly next: MemberAddresses | undefined
-  readonly problems: readonly DataPlaneProblem[]
+  readonly lost: readonly LostAddress[]
 }
 
 export interface AddressWatchOptions {
@@ -68,16 +74,17 @@ export class AddressWatch {
     const [before, listing] = await Promise.all([this.#read(), hostCommand('')(['ip', ...INTERFACE_LIST_ARGS])])
     if (listing.status !== 0) return undefined
     const present = hostInterfaces(listing.stdout).addresses
+    const links = outwardLinks(listing.stdout)
     const own = new Set([hostOf(listenAddress), hostOf(advertiseAddress), dataPathAddress])
     const places: Record<string, AddressPlace> = {}
     const replaced = new Map<string, string>()
-    const problems: DataPlaneProblem[] = []
+    const lost: LostAddress[] = []
     for (const address of own) {
-      const status = addressStatusOf(address, before[address], present)
+      const status = addressStatusOf(address, before[address], present, links)
       const place = status.kind === 'here' ? status.place : before[address]
       if (place) places[address] = place
       if (status.kind === 'replaced') replaced.set(address, status.by)
-      if (status.kind === 'gone') problems.push(goneProblem(address, status.device))
+      if (status.kind === 'gone') lost.push({ address, device: status.device })
     }
     if (!isDeepStrictEqual(places, before)) await this.#write(places)
     const host = (address: string): string => replaced.get(address) ?? address
@@ -87,7 +94,7 @@ export class AddressWatch {
       advertiseAddress: withPort(advertiseAddress),
       dataPathAddress: host(dataPathAddress),
     }
-    return { next: replaced.size > 0 ? next : undefined, problems }
+    return { next: replaced.size > 0 ? next : undefined, lost }
   }
 
   /** An unreadable file counts as missing: `look` writes it again from the machine's addresses. */
@@ -107,9 +114,4 @@ export class AddressWatch {
       this.#options.log.warn({ reason: errorMessage(error) }, "could not save the devices of this node's addresses")
     }
   }
-}
-
-function goneProblem(address: string, device: string): DataPlaneProblem {
-  const message = `this node's address ${address} is gone from ${device}, and no single new address there replaces it: restore it, or let the node leave and join again with another --advertise-addr`
-  return { code: ADDRESS_GONE, message, subject: address }
 }

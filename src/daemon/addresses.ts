@@ -37,7 +37,7 @@ const EXPECTED = {
 } as const
 
 /** Interfaces that container engines create. Other machines cannot reach this machine through their addresses. */
-const CONTAINER_INTERFACE = /^(docker|br-|veth|vx|fab|cni|flannel|virbr)/
+export const CONTAINER_INTERFACE = /^(docker|br-|veth|vx|fab|cni|flannel|virbr)/
 
 function invalid(message: string): CodedError {
   return new CodedError('INVALID_ADDRESS', message)

@@ -5,7 +5,8 @@ import { setMaxListeners } from 'node:events'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withVariantNames } from '../api/images/built-image.ts'
-import type { ManagerAddress } from '../api/networks/manager-address.ts'
+import type { DataPlaneProblem } from '../api/networks/data-plane.ts'
+import { isOnlyManager, type ManagerAddress } from '../api/networks/manager-address.ts'
 import type { Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import { keptLogSettings, type TaskSocketKind } from '../api/settings/cluster-settings.ts'
@@ -46,7 +47,7 @@ import { KernelMeter } from '../worker/usage/kernel-meter.ts'
 import { MemoryWatch } from '../worker/usage/memory-watch.ts'
 import { UsageMonitor } from '../worker/usage/usage-monitor.ts'
 import { EngineVolumes } from '../worker/volumes/engine-volumes.ts'
-import { type AddressChange, AddressWatch, type MemberAddresses } from './address-watch.ts'
+import { type AddressChange, AddressWatch, type LostAddress, type MemberAddresses } from './address-watch.ts'
 import { boundHost, hostOf, localAddress } from './addresses.ts'
 import { saveWholeImage } from './api/cluster/images/whole-archive.ts'
 import { ContainerAttachments } from './container-attachments.ts'
@@ -59,6 +60,7 @@ import { CurrentIdentity, certificateOf, type Identity } from './identity/identi
 import type { IdentityFile } from './identity/identity-file.ts'
 import type { Membership, MembershipFile } from './identity/membership-file.ts'
 import { CertificateRenewer, overdueCertificate } from './identity/renewal.ts'
+import { lostAddressProblems } from './lost-address-problems.ts'
 import type { Machine } from './machine.ts'
 import { ManagerRole } from './manager-role.ts'
 import type { MembershipFacts } from './metrics/sampler.ts'
@@ -105,7 +107,7 @@ export class ClusterNode {
   readonly usage: UsageMonitor
   /** the advertised IP address */
   readonly address: string
-  #lostAddress: string | undefined
+  #lost: readonly LostAddress[] = []
   readonly #rejoin: Rejoin
   #isRemoved = false
   #taskSocket: TaskSocketKind = 'swarmd'
@@ -462,15 +464,20 @@ export class ClusterNode {
 
   /** An address of this node that the machine no longer has. */
   get lostAddress(): string | undefined {
-    return this.#lostAddress
+    return this.#lost[0]?.address
   }
 
-  #onAddressChange({ next, problems }: AddressChange): void {
-    this.#lostAddress = problems[0]?.subject
+  #onAddressChange({ next, lost }: AddressChange): void {
+    this.#lost = lost
+    const problems = this.#addressProblems(this.managers)
     for (const { code, message } of problems)
       this.#options.log.error({ code, reason: message }, 'this node has lost an address')
     this.#agent.setOwnProblems(problems)
     if (next) this.#options.onAddresses(next)
+  }
+
+  #addressProblems(managers: readonly ManagerAddress[]): readonly DataPlaneProblem[] {
+    return lostAddressProblems(this.#lost, this.#options.membership, isOnlyManager(this.nodeId, managers))
   }
 
   /** The root CA that this node trusts, and the issuer of its certificate. */
@@ -502,6 +509,7 @@ export class ClusterNode {
     this.#noted = this.#options.membershipFile
       .noteManagers(message.managers)
       .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not save the managers'))
+    if (this.#lost.length > 0) this.#agent.setOwnProblems(this.#addressProblems(message.managers))
     this.#taskSocket = taskSocket
     this.#keptImages = keptImages
     this.#recoveredImages = message.recoveredImages ?? []

@@ -1,6 +1,6 @@
 // Leads a node back to its cluster when no manager is at an address that the node knows, for example after a restore on another machine.
 
-import type { ManagerAddress } from '../api/networks/manager-address.ts'
+import { isOnlyManager, type ManagerAddress } from '../api/networks/manager-address.ts'
 import { poll } from '../lib/async/poll.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { PeerClient } from '../lib/net/tls-request.ts'
@@ -49,9 +49,8 @@ export class Rejoin {
     const { node, agent, renewer, isRemoved, clock } = this.#options
     const known = agent.connectedTo
     if (known) {
-      const isOnlyManager = node.managers.every(({ nodeId }) => nodeId === node.nodeId)
       // The only manager is not made a worker here, because that would delete a state which may be newer than the backup.
-      const advice = isOnlyManager
+      const advice = isOnlyManager(node.nodeId, node.managers)
         ? `That is its own. If the cluster was restored at ${address}, this node runs a second one, with its own tasks. Save its state with "swarmctl swarm backup", run "swarmctl swarm leave --force" here and "swarmctl node rm --force ${node.nodeId}" there, and join again. Its volumes stay`
         : 'If that is the wrong manager, stop it and try again'
       throw new CodedError(

@@ -4,6 +4,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupState } from '../api/kinds/backup-archive.ts'
+import { isOnlyManager } from '../api/networks/manager-address.ts'
 import { Mutex } from '../lib/async/mutex.ts'
 import { unlessAborted } from '../lib/async/scope.ts'
 import { withinTime } from '../lib/async/within-time.ts'
@@ -14,7 +15,7 @@ import type { DataPlane, WitnessControl } from '../overlay/control/client.ts'
 import { hostPrivateRanges } from '../overlay/report/host-facts.ts'
 import { LevelWorkerStorage } from '../worker/storage/level-worker-storage.ts'
 import { AddressWatch, type MemberAddresses } from './address-watch.ts'
-import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, machineAddresses, type NodeAddresses } from './addresses.ts'
+import { chooseAddresses, DEFAULT_LISTEN_ADDRESS, hostOf, machineAddresses, type NodeAddresses } from './addresses.ts'
 import { type ClusterState, notInSwarm, notManager, swarmExists } from './api/node-state.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { EarlierState } from './earlier-state.ts'
@@ -24,6 +25,7 @@ import { joinCluster } from './identity/join-cluster.ts'
 import { type Membership, MembershipFile, newMembership, newRaftId } from './identity/membership-file.ts'
 import { RecordKeyFile } from './identity/record-key-file.ts'
 import { raftDirectory } from './local-manager.ts'
+import { lostAddressProblems } from './lost-address-problems.ts'
 import type { Machine } from './machine.ts'
 import type { InitRequest, JoinRequest, RestoreRequest } from './membership-requests.ts'
 import { newCluster, restoredNode } from './new-cluster.ts'
@@ -149,7 +151,9 @@ export class Swarmd {
     const { onChange, clock, log } = this.#options
     const stored = await openNodeFiles(this.#files, clock, log)
     if (stored.kind === 'ready') {
-      this.#runner.start(this.#newNode(stored.identity, await this.#withPresentAddresses(stored.membership)))
+      this.#runner.start(
+        this.#newNode(stored.identity, await this.#withPresentAddresses(stored.identity, stored.membership)),
+      )
       await this.node?.untilChecked()
     } else if (stored.kind === 'locked') {
       this.#locked = true
@@ -259,7 +263,7 @@ export class Swarmd {
       const identity = await this.#identityFile.load(parseUnlockKey(key))
       const membership = await this.#membershipFile.read()
       if (!identity || !membership) throw notInSwarm()
-      const node = this.#newNode(identity, await this.#withPresentAddresses(membership))
+      const node = this.#newNode(identity, await this.#withPresentAddresses(identity, membership))
       this.#locked = false
       this.#options.log.info({ nodeId: identity.nodeId }, 'unlocked')
       this.#runner.start(node)
@@ -332,8 +336,18 @@ export class Swarmd {
   }
 
   /** Updates the membership if the machine's addresses changed while swarmd was stopped: a manager cannot listen on a lost address. */
-  async #withPresentAddresses(membership: Membership): Promise<Membership> {
+  async #withPresentAddresses({ nodeId }: Identity, membership: Membership): Promise<Membership> {
     const news = await new AddressWatch({ ...this.#options, directory: this.#directory, membership }).look()
+    const deaf = news?.lost.find(({ address }) => address === hostOf(membership.listenAddress))
+    // Such a manager ends before it answers any request, so only its log can name the remedy.
+    if (news && deaf && isOnlyManager(nodeId, membership.managers))
+      this.#options.log.error(
+        {
+          reason: lostAddressProblems(news.lost, membership, true)[0]?.message,
+          first: `to let swarmd start for that command, run \`ip addr add ${deaf.address} dev lo\``,
+        },
+        'this manager has lost the address that it listens on',
+      )
     return news?.next ? this.#moved(membership, news.next) : membership
   }
 

@@ -24,7 +24,7 @@ import { mayRun } from '../tasks/slots.ts'
 import { nodeName, nodeReference, toSecond } from '../volumes/records/volume-texts.ts'
 import { whyNode } from './nodes.ts'
 import { isOfPaths } from './paths.ts'
-import { command, type Finding, isAway, ofNode } from './problem.ts'
+import { command, type Finding, isAway, ofNode, readdressing } from './problem.ts'
 
 /** A problem of one node. Its `Summary` continues a sentence that begins with "node <name>". */
 type Fault = Omit<Finding, 'Since' | 'Command'> & { readonly Command?: string }
@@ -200,7 +200,7 @@ function otherFamilies(view: StoreView, present: readonly Node[]): readonly Prob
       Severity: 'critical',
       Summary: `node ${node.description.Hostname || node.id} has no tunnels to the nodes that use ${family}`,
       Cause: `its address ${addressOf(node)} is ${familyOf(node)}, and all nodes need the same family`,
-      Advice: `Drain the node, let it leave, and join it again with an ${family} address as --advertise-addr or --data-path-addr.`,
+      Advice: `Drain the node, and ${readdressing(view, node)} with an ${family} address as --advertise-addr or --data-path-addr.`,
       Command: whyNode(view, node),
       Since: '',
     }),

@@ -40,6 +40,14 @@ export const VIEWER: Rights = { role: 'viewer' }
 export const RESTORE_ADDRESS =
   'Restore that address, or give its link exactly one new address, which the node then takes.'
 
+/** How a node gets the address of a flag. The only manager must not leave, because the cluster would end with it. */
+export function readdressing(view: StoreView, { id }: Node): string {
+  const [first, second] = view.managers()
+  return first?.id === id && !second
+    ? 'run `swarmctl swarm init --force-new-cluster` on it'
+    : 'let it leave and join again'
+}
+
 /** How long the list shows an incident that the cluster has already repaired, such as an update that it has rolled back. */
 const NOTICE_MS = 3_600_000
 /** Long enough for the cluster's own texts, of which the longest lists a command for each choice between diverged volumes. */

@@ -76,7 +76,7 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
       context.stdout.write(nodeText(own, context.clock.wallMs()))
       context.stdout.write(await engineCommandsText(context, own))
     }
-    return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(context)
+    return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(context, own?.NoLeaderSince !== undefined)
   }
   if (isUnknownRoute(error))
     return new CliError(
@@ -85,7 +85,7 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
   return error
 }
 
-async function onWorker(context: Context): Promise<CliError> {
+async function onWorker(context: Context, lacksLeader: boolean): Promise<CliError> {
   type Info = { readonly Swarm?: { readonly RemoteManagers?: readonly { readonly Addr?: string }[] | null } }
   const client = await context.client()
   const info = await tryWithin(context.clock, ADVICE_WITHIN_MS, (signal) =>
@@ -93,8 +93,11 @@ async function onWorker(context: Context): Promise<CliError> {
   )
   const addresses = (info?.Swarm?.RemoteManagers ?? []).map(({ Addr = '' }) => printable(Addr.replace(/:\d+$/, '')))
   const managers = addresses.length > 0 ? ` (${addresses.join(', ')})` : ''
+  const rejoin = lacksLeader
+    ? `\nIf the managers have new addresses, run "${PROGRAM} swarm rejoin HOST:PORT" here, with that of one.`
+    : ''
   return new CliError(
-    `this node is a worker, and only managers know the status: run the command on one${managers}, or use "${PROGRAM} -H ssh://MANAGER status"`,
+    `this node is a worker, and only managers know the status: run the command on one${managers}, or use "${PROGRAM} -H ssh://MANAGER status"${rejoin}`,
   )
 }
 

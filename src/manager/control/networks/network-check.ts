@@ -16,6 +16,7 @@ import type { Network, Node, Task } from '../../../api/objects.ts'
 import { MTU_OPTION } from '../../../api/validation/object-checks.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { usesWireguard } from '../../placement/filters.ts'
+import { readdressing } from '../../problems/problem.ts'
 import { find, nameOf } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 
@@ -110,7 +111,7 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
       return [
         [
           node.id,
-          `${has}: if its address has changed, let it leave and join again with the new one as --advertise-addr; ${nat}`,
+          `${has}: if its address has changed, ${readdressing(view, node)} with the new one as --advertise-addr; ${nat}`,
         ],
       ]
     }),
