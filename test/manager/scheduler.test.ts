@@ -12,12 +12,15 @@ import { NodeInfo } from '../../src/manager/placement/node-info.ts'
 import { Scheduler } from '../../src/manager/scheduler/scheduler.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Change } from '../../src/manager/store/types.ts'
-import { nodeMeetsExpressions } from '../../src/manager/tasks/constraint.ts'
+import { nodeSuitsService, nodeSuitsTask } from '../../src/manager/tasks/constraint.ts'
 import { VOLUME_TIES } from '../../src/manager/volumes/volume-ties.ts'
 import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 
 const NOW_MS = Date.parse('2026-01-02T00:00:00Z')
+
+const meetsAll = (node: Node, Constraints: readonly string[]): boolean =>
+  nodeSuitsService(node, { TaskTemplate: { Placement: { Constraints } } })
 
 t.test('constraints compare properties of a node, ignoring the case of the value', (t) => {
   const node = aNode('ID1', {
@@ -52,17 +55,17 @@ t.test('constraints compare properties of a node, ignoring the case of the value
     ['node.unknown==x', false],
     ['node.unknown!=x', false],
   ]
-  for (const [expression, met] of cases) t.equal(nodeMeetsExpressions(node, [expression]), met, expression)
-  t.equal(nodeMeetsExpressions(node, ['node.role==manager', 'node.ip==1.1.1.1']), false, 'all must be met')
-  t.equal(nodeMeetsExpressions(node, ['node.role', 'node.ip==1.1.1.1']), false, 'only the invalid one is ignored')
-  t.equal(nodeMeetsExpressions(node, []), true)
+  for (const [expression, met] of cases) t.equal(meetsAll(node, [expression]), met, expression)
+  t.equal(meetsAll(node, ['node.role==manager', 'node.ip==1.1.1.1']), false, 'all must be met')
+  t.equal(meetsAll(node, ['node.role', 'node.ip==1.1.1.1']), false, 'only the invalid one is ignored')
+  t.equal(meetsAll(node, []), true)
   t.end()
 })
 
 t.test('the names of an architecture for kernels, images and platforms are equal', (t) => {
   const meets = (architecture: string, expression: string) => {
     const description = { Platform: { OS: 'linux', Architecture: architecture } }
-    return nodeMeetsExpressions(aNode('n1', { description }), [`node.platform.arch${expression}`])
+    return meetsAll(aNode('n1', { description }), [`node.platform.arch${expression}`])
   }
   const cases: readonly (readonly [string, string, boolean])[] = [
     ['x86_64', '==amd64', true],
@@ -484,7 +487,7 @@ function checkPlacement(bench: Bench, serviceId: string, count: number): void {
     const total = node.description.Resources?.NanoCPUs ?? 0
     const wanted = sample?.spec.Resources?.Reservations?.NanoCPUs ?? 0
     const limit = sample?.spec.Placement?.MaxReplicas || Number.POSITIVE_INFINITY
-    const meets = nodeMeetsExpressions(node, sample?.spec.Placement?.Constraints)
+    const meets = !sample || nodeSuitsTask(node, sample)
     const available = node.status.state === 'ready' && node.spec.Availability === 'active'
     const onePerNode = (sample?.endpoint?.ports.length ?? 0) > 0
     if (used > total) throw new Error(`${node.id} is overbooked`)

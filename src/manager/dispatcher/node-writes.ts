@@ -6,6 +6,7 @@ import type { Scope } from '../../lib/async/scope.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
 import { updateNode } from '../store/node-writer.ts'
+import { type RenamedNode, renamedNode } from './renamed-node.ts'
 
 /** Computes a node's new record; returns undefined if the record stays as it is. */
 export type NodeChange = (node: Node) => Node | undefined
@@ -26,16 +27,12 @@ export class NodeWrites {
    * @param scope ends when this manager stops being the leader
    */
   add(scope: Scope, nodeId: string, change: NodeChange, failed: () => void): Promise<void> {
-    const { view, proposer, log } = this.#options
+    const { log } = this.#options
     const before = this.#last.get(nodeId) ?? Promise.resolve()
     const mine = before.then(async () => {
       try {
         // If the leadership has ended while this write waited, what this manager saw may be outdated.
-        if (!scope.signal.aborted)
-          await updateNode(view, proposer, nodeId, (node) => {
-            const next = change(node)
-            return next && !isDeepStrictEqual(node, next) ? next : undefined
-          })
+        if (!scope.signal.aborted) await this.#write(nodeId, change)
       } catch (error) {
         log.warn({ nodeId, code: errorCode(error) }, 'could not write the node record')
         if (!scope.signal.aborted) failed()
@@ -45,5 +42,16 @@ export class NodeWrites {
     this.#last.set(nodeId, mine)
     scope.spawn('node update', () => mine)
     return mine
+  }
+
+  #write(nodeId: string, change: NodeChange): Promise<void> {
+    const { view, proposer } = this.#options
+    let renamed: RenamedNode | undefined
+    const changed = (node: Node): Node | undefined => {
+      const next = change(node)
+      renamed = next && !isDeepStrictEqual(node, next) ? renamedNode(view, node, next) : undefined
+      return renamed?.node
+    }
+    return updateNode(view, proposer, nodeId, changed, () => renamed?.others ?? [])
   }
 }

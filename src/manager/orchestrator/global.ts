@@ -5,7 +5,7 @@ import { isUnknown } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
-import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
 import { hasEnded, isInvalidNode, isRunning, newest, type Slot, slotsOf } from '../tasks/slots.ts'
 import { awaitsTurn, dismiss, isStoppedForUpdate } from './handover.ts'
 import { lastTaskOf } from './kept-version.ts'
@@ -17,7 +17,7 @@ import { evaluateUpdate } from './update-failures.ts'
 export function reconcileGlobal(plan: ServicePlan, tasks: readonly Task[]): void {
   if (evaluateUpdate(plan, tasks) === 'stop') return
   const slots = new Map(slotsOf(tasks, true).map((slot) => [slot.nodeId, slot]))
-  const constraints = constraintsOf(plan.service.spec.TaskTemplate?.Placement?.Constraints)
+  const constraints = serviceConstraints(plan.service.spec)
   const occupied: Slot[] = []
   let wanted = 0
   for (const node of plan.nodes()) {

@@ -7,7 +7,7 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { endOfWatch } from '../loop/waits.ts'
-import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
 import { currentRun, keptIterations } from '../tasks/job-runs.ts'
 import { jobSize } from '../tasks/service-settings.ts'
 import {
@@ -115,7 +115,7 @@ function hasCompleted({ status }: Task): boolean {
 
 export function reconcileGlobalJob(plan: ServicePlan, tasks: readonly Task[]): void {
   const slots = new Map(slotsOf(tasksOfRun(plan, tasks), true).map((slot) => [slot.nodeId, slot]))
-  const constraints = constraintsOf(plan.service.spec.TaskTemplate?.Placement?.Constraints)
+  const constraints = serviceConstraints(plan.service.spec)
   const waits = awaitsEarlierRun(plan, tasks)
   for (const node of plan.nodes()) {
     if (plan.isFull) return

@@ -2,10 +2,9 @@
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
-import type { Constraint } from '../../api/validation/constraint.ts'
 import { leavesForJoiner } from '../scheduler/joiner-needs.ts'
 import type { StoreView } from '../store/types.ts'
-import { constraintsOf, nodeMeetsExpressions, unmetConstraint } from '../tasks/constraint.ts'
+import { nodeSuitsTask, type StoredConstraint, serviceConstraints, unmetConstraint } from '../tasks/constraint.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { joinersOf } from '../tasks/pods.ts'
 import type { ServerGap } from '../tasks/server-gap.ts'
@@ -28,7 +27,7 @@ export class MoveReasons {
   readonly #service: Service
   readonly #volumes: VolumeTies
   readonly #gap: ServerGap
-  readonly #constraints: readonly Constraint[]
+  readonly #constraints: readonly StoredConstraint[]
   readonly #known = new Map<Task, MoveReason | undefined>()
   #joiners: readonly Service[] | undefined
 
@@ -37,7 +36,7 @@ export class MoveReasons {
     this.#view = view
     this.#service = service
     this.#volumes = volumes
-    this.#constraints = constraintsOf(service.spec.TaskTemplate?.Placement?.Constraints)
+    this.#constraints = serviceConstraints(service.spec)
   }
 
   /** The most pressing reason, apart from an update. */
@@ -111,7 +110,7 @@ export class MoveReasons {
       serviceKind(this.#service.spec) === 'replicated' &&
       state !== 'completed' &&
       state !== 'rollback_completed' &&
-      nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
+      nodeSuitsTask(node, task)
     )
   }
 

@@ -11,7 +11,7 @@ import { type Controller, type Decision, NOTHING, type Problem, type ReconcileCo
 import { serviceProblem } from '../loop/service-problem.ts'
 import { hostPortsOf } from '../placement/node-info.ts'
 import { objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
-import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { nodeMeets, taskConstraints } from '../tasks/constraint.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { hasNoNode, isLive, isReadyAndActive, isRunning, isStarting, slotsOf } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
@@ -61,7 +61,7 @@ function problemOf(view: StoreView, service: Service): Problem | undefined {
   const ports = hostPortsOf(refused)
   const limit = refused.spec.Placement?.MaxReplicas ?? 0
   const nodes = view.list('node').filter(({ id }) => refused.nodeId === '' || id === refused.nodeId)
-  const constraints = constraintsOf(refused.spec.Placement?.Constraints)
+  const constraints = taskConstraints(refused)
   const candidates = nodes.filter((node) => isReadyAndActive(node) && nodeMeets(node, constraints))
   if (candidates.length === 0) return undefined
   const running = groupBy(tasks.filter(isRunning), (task) => task.nodeId)

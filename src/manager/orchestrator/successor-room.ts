@@ -6,7 +6,7 @@ import { networksOfTask } from '../addresses/wanted-networks.ts'
 import { explain, passes, refusalOf } from '../placement/filters.ts'
 import { hostPortsOf, NodeInfo } from '../placement/node-info.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsService } from '../tasks/constraint.ts'
 import { isLive, isStarting, mayRun, slotKey } from '../tasks/slots.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { newTask } from './new-task.ts'
@@ -146,7 +146,7 @@ export class SuccessorRoom {
     if (!owner || owner.id === this.#service.id || owner.specVersion === task.specVersion) return task
     if (isPaused(owner.updateStatus?.State)) return task
     const { TaskTemplate: next, EndpointSpec } = owner.spec
-    if (!nodeMeetsExpressions(node, next?.Placement?.Constraints)) return undefined
+    if (!nodeSuitsService(node, owner.spec)) return undefined
     const [before = {}, after = {}] = [task.spec.Resources?.Reservations, next?.Resources?.Reservations]
     const Reservations = {
       NanoCPUs: Math.min(before.NanoCPUs ?? 0, after.NanoCPUs ?? 0),

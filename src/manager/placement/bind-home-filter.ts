@@ -18,7 +18,7 @@ import {
   writesTo,
   writtenPaths,
 } from '../tasks/bind-data.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
 import { databaseFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, mayRun } from '../tasks/slots.ts'
 import type { Filter } from './filter.ts'
@@ -138,9 +138,5 @@ function admits(view: StoreView, task: Task, node: Node): boolean {
   const hasVolumeElsewhere = view
     .volumesOfSlot(task.serviceName, task.slot)
     .some(({ spec, nodeId }) => nodeId !== node.id && names.includes(spec.Name))
-  return (
-    node.spec.Availability !== 'drain' &&
-    nodeMeetsExpressions(node, task.spec.Placement?.Constraints) &&
-    !hasVolumeElsewhere
-  )
+  return node.spec.Availability !== 'drain' && nodeSuitsTask(node, task) && !hasVolumeElsewhere
 }

@@ -10,7 +10,7 @@ import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
 import { type Dependency, dependenciesOf } from '../../api/stacks/depends-on.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsService } from '../tasks/constraint.ts'
 import { servingHost } from '../tasks/external.ts'
 import { isJoinable, ownerOf } from '../tasks/pods.ts'
 import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts'
@@ -146,12 +146,9 @@ function isSkipped(view: StoreView, dependant: Service, dependency: Service): bo
 /** Whether the service has 0 replicas, or is global and has no node. */
 export function wantsNoTask(view: StoreView, spec: ServiceSpec): boolean {
   if (!isGlobal(spec)) return hasZeroReplicas(spec)
-  const constraints = spec.TaskTemplate?.Placement?.Constraints
   return view
     .list('node')
-    .every(
-      (node) => isInvalidNode(node) || node.spec.Availability === 'pause' || !nodeMeetsExpressions(node, constraints),
-    )
+    .every((node) => isInvalidNode(node) || node.spec.Availability === 'pause' || !nodeSuitsService(node, spec))
 }
 
 /** Whether the task's container runs or has run. */

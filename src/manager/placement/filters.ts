@@ -10,7 +10,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { MAX_INGRESS_NODE_NUMBER } from '../addresses/node-number.ts'
 import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from '../tasks/architecture.ts'
-import { constraintsOf, nodeMeets, unmetConstraint } from '../tasks/constraint.ts'
+import { nodeMeets, taskConstraints, unmetConstraint } from '../tasks/constraint.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
 import { workerNeed } from '../tasks/worker-needs.ts'
 import { bindHomeFilter } from './bind-home-filter.ts'
@@ -114,7 +114,7 @@ function plugins(task: Task): SharedFilter | undefined {
 }
 
 function constraints(task: Task): SharedFilter | undefined {
-  const wanted = constraintsOf(task.spec.Placement?.Constraints)
+  const wanted = taskConstraints(task)
   if (wanted.length === 0) return undefined
   return {
     check: ({ node }) => nodeMeets(node, wanted),

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
 import { hasEnded, isLive, newest } from '../tasks/slots.ts'
 import { wasAssigned } from './disk-pressure-filter.ts'
 import { hostPortsOf } from './node-info.ts'
@@ -35,7 +35,7 @@ export function keepsRoom(view: StoreView, task: Task): boolean {
   const isLast = !slot.some((other) => wasAssigned(other) && other.statusVersion > task.statusVersion)
   if (!isLast && successor.origin?.predecessorId !== task.id) return false
   const node = view.get('node', task.nodeId)
-  if (!node || !nodeMeetsExpressions(node, successor.spec.Placement?.Constraints)) return false
+  if (!node || !nodeSuitsTask(node, successor)) return false
   // A successor that needs more than its predecessor keeps the room only until its first placement fails. Otherwise two successors that
   // each need the other's room would wait forever.
   return successor.status.error === '' || !asksForMore(successor, task)

@@ -10,7 +10,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, hasDefaultBindRules } from '../tasks/bind-data.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsService, nodeSuitsTask } from '../tasks/constraint.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isGlobal, isJobService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
@@ -48,7 +48,7 @@ export function sharedBindPreferences(view: StoreView, task: Task): readonly ((i
     return ({ node }) => ids.has(node.id)
   }
   const mayFollow = (node: Node, { service, other }: Share): boolean =>
-    hasOnDisk(node, other) && nodeMeetsExpressions(node, service.spec.TaskTemplate?.Placement?.Constraints)
+    hasOnDisk(node, other) && nodeSuitsService(node, service.spec)
   return [
     among(shares.flatMap((share) => nodesWithData(view, share))),
     among(shares.flatMap((share) => nodesOfTasks(view, share))),
@@ -62,7 +62,7 @@ export function sharedBindPreferences(view: StoreView, task: Task): readonly ((i
  */
 export function sharedBindFilter(view: StoreView, task: Task): Filter | undefined {
   const needs = needsOf(view, task).flatMap((need) => {
-    const places = need.places.filter(({ node }) => nodeMeetsExpressions(node, task.spec.Placement?.Constraints))
+    const places = need.places.filter(({ node }) => nodeSuitsTask(node, task))
     return places.length > 0 ? [{ ...need, places }] : []
   })
   if (needs.length === 0) return undefined

@@ -6,7 +6,7 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, writesTo } from '../tasks/bind-data.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
 import { dataSource, isSameFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/records/volume-texts.ts'
@@ -33,9 +33,9 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   if (isStillUsed || holdsNothingNew(view, volume, claim, task.nodeId)) return undefined
   const [before, now] = [nodeName(view, nodeId), nodeName(view, task.nodeId)]
   const node = view.get('node', nodeId)
-  const removals = (service.spec.TaskTemplate?.Placement?.Constraints ?? [])
-    .filter((constraint) => node && !nodeMeetsExpressions(node, [constraint]))
-    .flatMap((constraint) => ['--constraint-rm', constraint])
+  const removals = serviceConstraints(service.spec)
+    .filter((constraint) => node && !nodeMeets(node, [constraint]))
+    .flatMap(({ text }) => ['--constraint-rm', text])
   const back = command('service', 'update', ...removals, '--constraint-add', `node.id==${nodeId}`, claim.service)
   const dismiss = command('volume', 'rm', volumeReference(view, volume))
   const goBack = `${reopening(view, nodeId)}run \`${back}\``

@@ -15,7 +15,7 @@ import { roomHolders } from '../diagnosis/why-placement.ts'
 import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
 import { databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
@@ -71,7 +71,7 @@ function isStrandedDatabase(view: StoreView, task: Task): boolean {
   if (!folder || view.list('node').some((node) => node.id !== folder.home?.id && mayStartOn(view, folder, node)))
     return false
   const { home } = folder
-  return !home || home.spec.Availability === 'drain' || !nodeMeetsExpressions(home, task.spec.Placement?.Constraints)
+  return !home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task)
 }
 
 /** A successor that has got as far as its own start no longer waits for the old task. */

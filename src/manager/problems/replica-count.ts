@@ -8,7 +8,7 @@ import { targetPorts } from '../../api/tasks/listening.ts'
 import { nodeInfoOf } from '../placement/cluster-map.ts'
 import { platform } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
-import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
 import { looksLikeOneShot, shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas } from '../tasks/service-settings.ts'
 import { hasEnded, isInvalidNode, isLive } from '../tasks/slots.ts'
@@ -108,5 +108,5 @@ function isWantedOnNode(view: StoreView, { spec }: Service, last: Task): boolean
   const node = view.get('node', last.nodeId)
   if (!node || isInvalidNode(node) || node.spec.Availability === 'pause') return false
   if (!hasEnded(last) && platform(last)?.check(nodeInfoOf(node, view)) === false) return false
-  return nodeMeets(node, constraintsOf(spec.TaskTemplate?.Placement?.Constraints))
+  return nodeMeets(node, serviceConstraints(spec))
 }

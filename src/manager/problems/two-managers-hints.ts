@@ -4,7 +4,7 @@ import type { Node, Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsService } from '../tasks/constraint.ts'
 import { isLive } from '../tasks/slots.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 import { command } from './problem.ts'
@@ -42,7 +42,7 @@ function mayBePromoted({ manager, spec, status }: Node): boolean {
  * may return to this one, for example to its volume.
  */
 function needsAsWorker(view: StoreView, { id, spec }: Service, worker: Node): boolean {
-  const meets = (node: Node): boolean => nodeMeetsExpressions(node, spec.TaskTemplate?.Placement?.Constraints)
+  const meets = (node: Node): boolean => nodeSuitsService(node, spec)
   if (!meets(worker) || meets({ ...worker, role: 'manager' })) return false
   const live = view.tasksOfService(id).filter(isLive)
   return live.length === 0 || live.some(({ slot, nodeId }) => slot === 0 || !nodeId || nodeId === worker.id)

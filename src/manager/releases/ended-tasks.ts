@@ -4,7 +4,7 @@ import type { Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsService } from '../tasks/constraint.ts'
 import { askToLeave } from '../tasks/leaving.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { currentTasks, looksLikeOneShot } from '../tasks/restart-policy.ts'
@@ -46,9 +46,7 @@ function hasSucceeded({ status }: Task): boolean {
   return status.state === 'complete' && !status.cause?.EndedByNode
 }
 
-function hasPlace(view: StoreView, { nodeId }: Task, { TaskTemplate }: ServiceSpec): boolean {
+function hasPlace(view: StoreView, { nodeId }: Task, spec: ServiceSpec): boolean {
   const node = view.get('node', nodeId)
-  return (
-    node !== undefined && isReadyAndActive(node) && nodeMeetsExpressions(node, TaskTemplate?.Placement?.Constraints)
-  )
+  return node !== undefined && isReadyAndActive(node) && nodeSuitsService(node, spec)
 }

@@ -13,7 +13,7 @@ import { NodeInfo } from '../placement/node-info.ts'
 import { isUpToDate } from '../specs/up-to-date.ts'
 import { findOptional } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 
@@ -82,10 +82,11 @@ export function holdersOfResources(
     })
   const [now, without] = [roomsWithout(new Set()), roomsWithout(new Set(reserving))]
 
-  const freedFor = ({ spec, nodeId }: Task): Node | undefined => {
+  const freedFor = (task: Task): Node | undefined => {
+    const { spec, nodeId } = task
     const { NanoCPUs = 0, MemoryBytes = 0, GenericResources } = spec.Resources?.Reservations ?? {}
     const fits = (info: NodeInfo): boolean =>
-      (nodeId === '' ? nodeMeetsExpressions(info.node, spec.Placement?.Constraints) : info.node.id === nodeId) &&
+      (nodeId === '' ? nodeSuitsTask(info.node, task) : info.node.id === nodeId) &&
       (NanoCPUs === 0 || NanoCPUs <= info.freeNanoCpus) &&
       (MemoryBytes === 0 || MemoryBytes <= info.freeMemoryBytes) &&
       info.freeGenericResources().choose(GenericResources ?? []) !== undefined

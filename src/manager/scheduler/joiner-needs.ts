@@ -9,7 +9,7 @@ import { diskPressure, filtersOfSlot, passes, ready, refusalOf } from '../placem
 import { NodeInfo } from '../placement/node-info.ts'
 import { NO_OWNER } from '../placement/owner-filter.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from '../tasks/constraint.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
 import { joinersOf, ownerTasksOf } from '../tasks/pods.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { hasEnded, mayRun, newest, slotsOf } from '../tasks/slots.ts'
@@ -72,8 +72,7 @@ export function leavesForJoiner(
 ): boolean {
   const node = view.get('node', task.nodeId)
   if (!node || !mayRun(task)) return false
-  const isHomeless = ({ nodeId, spec }: Task): boolean =>
-    nodeId === '' || !nodeMeetsExpressions(node, spec.Placement?.Constraints)
+  const isHomeless = (joiner: Task): boolean => joiner.nodeId === '' || !nodeSuitsTask(node, joiner)
   if (!joinerTasks(view, joiners, task).some(isHomeless)) return false
   const successor: Task = { ...task, nodeId: '', desiredState: 'ready' }
   if (passes(joinersFilter(view, successor, volumes), nodeInfoOf(node, view))) return false

@@ -7,7 +7,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { nextRunNumber, type RunEnd } from '../cron/run-history.ts'
 import { isVacated } from '../orchestrator/jobs.ts'
 import type { StoreView } from '../store/types.ts'
-import { constraintsOf, nodeMeets } from '../tasks/constraint.ts'
+import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
 import { asJob, currentRun } from '../tasks/job-runs.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, jobSize } from '../tasks/service-settings.ts'
@@ -70,7 +70,7 @@ export function tasksOfIteration(view: StoreView, { id }: Service, iteration: nu
 
 function lacksTasks(view: StoreView, { spec }: Service, slots: readonly Slot[]): boolean {
   if (!isGlobal(spec)) return slots.length < jobSize(spec).totalCompletions
-  const constraints = constraintsOf(spec.TaskTemplate?.Placement?.Constraints)
+  const constraints = serviceConstraints(spec)
   const served = new Set(slots.filter((slot) => !isVacated(slot)).map(({ nodeId }) => nodeId))
   // A node whose state is unknown, as after an election, still needs its task. Only down, drained and paused nodes do not.
   return view

@@ -1,6 +1,7 @@
 // Whether a task runs its service's current spec.
 
 import type { Task } from '../../api/objects.ts'
+import { sameProjectNode } from '../../api/projects/node-pin.ts'
 import { specsEqual } from '../../api/specs/spec-equality.ts'
 import type { StoreView } from '../store/types.ts'
 import { isLive } from '../tasks/slots.ts'
@@ -14,5 +15,9 @@ export function isUpToDate(view: StoreView, task: Task): boolean {
   // No update runs a completed task again unless it is dirty, so a wait for its successor would never end.
   const stays = isLive(task) || task.status.state === 'complete'
   if (stays && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
-  return specsEqual(service.spec.TaskTemplate, task.spec) && specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
+  return (
+    sameProjectNode(service.spec.Labels, task.serviceLabels) &&
+    specsEqual(service.spec.TaskTemplate, task.spec) &&
+    specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
+  )
 }

@@ -1,43 +1,70 @@
 // Placement constraints `key==value` and `key!=value`. A node has to meet all constraints of a task.
 
 import { BlockList, isIP, isIPv6 } from 'node:net'
-import type { Node } from '../../api/objects.ts'
+import type { Node, Task } from '../../api/objects.ts'
+import { isPinnedTo, type NodePin, pinConstraint, projectPin } from '../../api/projects/node-pin.ts'
+import type { Labels, ServiceSpec, TaskSpec } from '../../api/spec.ts'
 import { type Constraint, parseConstraint } from '../../api/validation/constraint.ts'
 import { isArchitecture } from './architecture.ts'
+
+export interface StoredConstraint extends Constraint {
+  /** as it stands in the spec */
+  readonly text: string
+  /** Set if `up --node` has added the constraint. It then follows its node through changes of host names. */
+  readonly pin?: NodePin
+}
+
+type PlacedTask = Pick<Task, 'spec' | 'serviceLabels'>
 
 const NODE_LABELS = 'node.labels.'
 const ENGINE_LABELS = 'engine.labels.'
 
-export function nodeMeets(node: Node, constraints: readonly Constraint[]): boolean {
+export function nodeMeets(node: Node, constraints: readonly StoredConstraint[]): boolean {
   return constraints.every((constraint) => meets(node, constraint))
 }
 
 /** Returns the first constraint that the node does not meet, with the node's actual value; undefined if the node meets all constraints. */
-export function unmetConstraint(node: Node, constraints: readonly Constraint[]): string | undefined {
+export function unmetConstraint(node: Node, constraints: readonly StoredConstraint[]): string | undefined {
   const unmet = constraints.find((constraint) => !meets(node, constraint))
   if (!unmet) return undefined
-  const { key, operator, value } = unmet
+  const { key, operator, value, pin } = unmet
+  if (pin) return `${unmet.text}: \`up --node\` has chosen another node`
   const lower = key.toLowerCase()
   const actual = lower === 'node.ip' ? node.status.address : propertyOf(node, lower, key)
   const has = actual === undefined ? 'no such property' : actual === '' ? 'the node has none' : `the node has ${actual}`
   return `${key}${operator}${value}: ${has}`
 }
 
-export function nodeMeetsExpressions(node: Node, expressions: readonly string[] | null | undefined): boolean {
-  return nodeMeets(node, constraintsOf(expressions))
+export function nodeSuitsService(node: Node, spec: ServiceSpec | undefined): boolean {
+  return nodeMeets(node, serviceConstraints(spec))
 }
 
-/**
- * Parses constraints, and leaves out invalid ones instead of throwing an error. This is for stored specs,
- * which the API has already checked.
- */
-export function constraintsOf(expressions: readonly string[] | null | undefined): readonly Constraint[] {
-  return (expressions ?? [])
-    .map(parseConstraint)
-    .flatMap((parsed) => (parsed.kind === 'constraint' ? [parsed.constraint] : []))
+export function nodeSuitsTask(node: Node, task: PlacedTask): boolean {
+  return nodeMeets(node, taskConstraints(task))
 }
 
-function meets(node: Node, constraint: Constraint): boolean {
+export function serviceConstraints(spec: ServiceSpec | undefined): readonly StoredConstraint[] {
+  return constraintsOf(spec?.TaskTemplate, spec?.Labels)
+}
+
+export function taskConstraints({ spec, serviceLabels }: PlacedTask): readonly StoredConstraint[] {
+  return constraintsOf(spec, serviceLabels)
+}
+
+/** Leaves out invalid constraints instead of throwing an error. This is for stored specs, which the API has already checked. */
+function constraintsOf(task: TaskSpec | undefined, labels: Labels | undefined): readonly StoredConstraint[] {
+  const texts = task?.Placement?.Constraints ?? []
+  const pin = projectPin(labels, task)
+  // The user may have written the same constraint, and that one keeps Swarm's meaning.
+  const pinAt = pin ? texts.lastIndexOf(pinConstraint(pin)) : -1
+  return texts.flatMap((text, at) => {
+    const parsed = parseConstraint(text)
+    return parsed.kind === 'constraint' ? { ...parsed.constraint, text, ...(pin && at === pinAt && { pin }) } : []
+  })
+}
+
+function meets(node: Node, constraint: StoredConstraint): boolean {
+  if (constraint.pin) return isPinnedTo(constraint.pin, node)
   const key = constraint.key.toLowerCase()
   if (key === 'node.ip') return meetsAddress(node.status.address, constraint)
   const actual = propertyOf(node, key, constraint.key)

@@ -15,7 +15,7 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { commonContents, followsBindData, leftDirectories, writtenPaths } from './bind-data.ts'
-import { constraintsOf } from './constraint.ts'
+import { taskConstraints } from './constraint.ts'
 import { admits, claimsOf, formerFolders, isGivenUp, isOfStack } from './former-folders.ts'
 import { slotOf } from './mount-settings.ts'
 import { serviceRole, withPresentRole } from './service-role.ts'
@@ -226,7 +226,7 @@ function unclaimedCopies(
 
 /** Whether a constraint names this node. A broader one shows no intent, because it may leave one node only since another was removed. */
 function isOnlyChoice(view: StoreView, slot: SlotSpec, { id }: Node): boolean {
-  const namesNode = constraintsOf(slot.spec.Placement?.Constraints).some(
+  const namesNode = taskConstraints(slot).some(
     ({ key, operator }) => operator === '==' && ['node.id', 'node.hostname'].includes(key.toLowerCase()),
   )
   return namesNode && view.list('node').every((node) => node.id === id || !admits(node, slot))

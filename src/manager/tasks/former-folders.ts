@@ -10,7 +10,7 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { claimedDirectories, leftDirectories } from './bind-data.ts'
-import { nodeMeetsExpressions } from './constraint.ts'
+import { nodeSuitsTask } from './constraint.ts'
 import { isDown } from './slots.ts'
 
 type Data = Pick<DatabaseSource, 'directory' | 'mayBeSmall'>
@@ -50,7 +50,7 @@ export function lacksDatabase(
 }
 
 export function admits(node: Node | undefined, slot: SlotSpec): boolean {
-  return node !== undefined && nodeMeetsExpressions(node, slot.spec.Placement?.Constraints)
+  return node !== undefined && nodeSuitsTask(node, slot)
 }
 
 export function isOfStack({ serviceLabels }: SlotSpec, { slots }: Volume): boolean {

@@ -5,7 +5,7 @@ import { writtenData } from '../../api/mounts/written-places.ts'
 import { writesToMount } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeMeetsExpressions } from './constraint.ts'
+import { nodeSuitsService } from './constraint.ts'
 import { mountSettings, slotOf } from './mount-settings.ts'
 import { hasZeroReplicas, isGlobal } from './service-settings.ts'
 import { isLive, mayRun } from './slots.ts'
@@ -30,5 +30,5 @@ export function sharedPlacesOf(view: StoreView, task: Task): readonly string[] {
 /** A constraint that no node meets is the only way to scale a global service to 0. */
 function hasReplicas(view: StoreView, { spec }: Service): boolean {
   if (!isGlobal(spec)) return !hasZeroReplicas(spec)
-  return view.list('node').some((node) => nodeMeetsExpressions(node, spec.TaskTemplate?.Placement?.Constraints))
+  return view.list('node').some((node) => nodeSuitsService(node, spec))
 }

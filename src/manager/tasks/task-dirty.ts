@@ -5,12 +5,13 @@ import { withoutImageVolumes } from '../../api/mounts/image-volumes.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import { sameHostAddresses } from '../../api/networks/publish-addresses.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
+import { sameProjectNode } from '../../api/projects/node-pin.ts'
 import { sameContainerOptions } from '../../api/services/container-labels.ts'
 import { checksReadiness, networkOwnerName } from '../../api/services/service-labels.ts'
 import type { TaskSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
-import { nodeMeetsExpressions } from './constraint.ts'
+import { nodeSuitsService } from './constraint.ts'
 
 /**
  * How an earlier version of the spec differs from the current version: not at all, only in the placement, or in
@@ -48,7 +49,7 @@ export class DirtyTasks {
     // Registry credentials are not part of the spec. New credentials matter only to tasks that could not pull their image.
     if (difference === 'none') return task.status.state === 'rejected' && hasNewCredentials(this.#service)
     if (difference === 'other') return true
-    return !node || !nodeMeetsExpressions(node, this.#service.spec.TaskTemplate?.Placement?.Constraints)
+    return !node || !nodeSuitsService(node, this.#service.spec)
   }
 }
 
@@ -79,7 +80,7 @@ export function differenceOf({ spec, httpRole }: Service, task: Task): Differenc
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   if (!specsEqual(spec.EndpointSpec, task.endpoint?.spec)) return 'other'
   const [wanted, own] = [withoutImageVolumes(spec.TaskTemplate ?? {}), withoutImageVolumes(task.spec)]
-  if (specsEqual(wanted, own)) return 'none'
+  if (specsEqual(wanted, own)) return sameProjectNode(spec.Labels, task.serviceLabels) ? 'none' : 'placement'
   return specsEqual(withoutPlacement(wanted), withoutPlacement(own)) ? 'placement' : 'other'
 }
 

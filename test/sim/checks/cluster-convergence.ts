@@ -6,7 +6,7 @@ import type { Node, Service, Task } from '../../../src/api/objects.ts'
 import { compareTaskStates } from '../../../src/api/spec.ts'
 import { addressHolder, hasRequested, requestedAddresses } from '../../../src/manager/addresses/static-addresses.ts'
 import type { Manager } from '../../../src/manager/manager.ts'
-import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'
+import { nodeSuitsService } from '../../../src/manager/tasks/constraint.ts'
 import { staleAddresses } from '../cluster/cluster-addresses.ts'
 import { issueCertificate } from '../cluster/cluster-certificate.ts'
 import { leftBehind } from '../cluster/cluster-checkers.ts'
@@ -119,7 +119,7 @@ function ofService(service: Service, { store }: Manager): readonly string[] {
   if (behind) found.push(behind)
   if (service.rebalance?.state === 'running') found.push(`service ${spec.Name} is still being rebalanced`)
   const placement = spec.TaskTemplate?.Placement
-  const meets = (node: Node) => nodeMeetsExpressions(node, placement?.Constraints)
+  const meets = (node: Node) => nodeSuitsService(node, spec)
   const open = realNodes(store).filter((node) => (node.spec.Availability ?? 'active') === 'active' && meets(node))
   const wanted = spec.Mode?.Replicated?.Replicas
   // The policy does not restart tasks that a fault has ended.

@@ -7,7 +7,7 @@ import { type Dependency, dependenciesOf } from '../../../src/api/stacks/depends
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
-import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'
+import { nodeSuitsService } from '../../../src/manager/tasks/constraint.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 
 const CONDITIONS = ['started', 'healthy', 'completed'] as const
@@ -22,13 +22,14 @@ function completions(tasks: readonly Task[]): number {
     .size
 }
 
-function isSwitchedOff(store: Store, { spec: { Mode = {}, TaskTemplate } }: Service): boolean {
+function isSwitchedOff(store: Store, { spec }: Service): boolean {
+  const { Mode = {} } = spec
   if (Mode.ReplicatedJob) return (Mode.ReplicatedJob.TotalCompletions ?? Mode.ReplicatedJob.MaxConcurrent) === 0
   if (!Mode.Global && !Mode.GlobalJob) return Mode.Replicated?.Replicas === 0
   return !store
     .list('node')
-    .filter(({ status, spec }) => status.state !== 'down' && (spec.Availability ?? 'active') === 'active')
-    .some((node) => nodeMeetsExpressions(node, TaskTemplate?.Placement?.Constraints))
+    .filter((node) => node.status.state !== 'down' && (node.spec.Availability ?? 'active') === 'active')
+    .some((node) => nodeSuitsService(node, spec))
 }
 
 function holds(store: Store, { service: name, condition }: Dependency): boolean {

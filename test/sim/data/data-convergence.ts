@@ -4,7 +4,7 @@ import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import { copySettings } from '../../../src/api/volumes/labels.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
-import { nodeMeetsExpressions } from '../../../src/manager/tasks/constraint.ts'
+import { nodeSuitsTask } from '../../../src/manager/tasks/constraint.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { type Claim, START_TAKES_MS } from './data-claims.ts'
@@ -41,7 +41,7 @@ export function dataComplaints(
 function strayReader({ cluster, view, machine, task }: Running): string | undefined {
   const isWrittenOn = ({ files, volumes }: SimMachine, name: string): boolean => {
     const node = view.get('node', files?.nodeId ?? '')
-    return volumes.writersOf(name).length > 0 && (!node || nodeMeetsExpressions(node, task.spec.Placement?.Constraints))
+    return volumes.writersOf(name).length > 0 && (!node || nodeSuitsTask(node, task))
   }
   const stray = dataMounts(task).find(
     ({ name, writes }) =>
@@ -81,7 +81,7 @@ function staleCopy({ cluster, view, machine, task }: Running): string | undefine
     const hasPlace = cluster.machines.some(({ files, volumes }) => {
       const node = view.get('node', files?.nodeId ?? '')
       const isFree = ![...volumes.running.values()].flatMap(dataMounts).some((mount) => mount.name === name)
-      return node && isFree && nodeMeetsExpressions(node, task.spec.Placement?.Constraints)
+      return node && isFree && nodeSuitsTask(node, task)
     })
     const sinceMs = cluster.clock.wallMs() - everyMs - COPY_TAKES_MS
     const hasCopy = allDisks(cluster.machines).some(

@@ -5,9 +5,10 @@ import { resolve } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { writtenVolumes } from '../../../api/mounts/data-mounts.ts'
 import type { LeftData } from '../../../api/projects/left-data.ts'
+import { projectPin } from '../../../api/projects/node-pin.ts'
 import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { FILLED_FROM_LABEL, PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
+import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import type { ComparedFilesJson, PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { listedReference, referenceAmong } from '../../../api/volumes/references.ts'
 import { errorMessage } from '../../../lib/errors.ts'
@@ -29,6 +30,7 @@ import { type Installation, runningText } from './installation.ts'
 import { findLeftData, requireComposeData } from './left-data.ts'
 import { hasContents, type MountedPath } from './mounted-paths.ts'
 import { frozenText, hasNewMounts, mountsText } from './mounts-text.ts'
+import { pinnedNodes } from './one-node.ts'
 import { earlierFills } from './renamed-project.ts'
 import { sendEdits } from './send-edits.ts'
 import * as takeOver from './take-over.ts'
@@ -317,7 +319,8 @@ function isCopied(origin: VolumeOrigin): boolean {
 
 /** A task whose constraint excludes the node of an unclaimed volume would start on a new one. */
 function elsewhere({ change, nodes }: DataSite, records: readonly VolumeJson[]): readonly string[] {
-  const node = change.wanted[0]?.Labels?.[PROJECT_NODE_LABEL]
+  const pin = projectPin(change.wanted[0]?.Labels, undefined)
+  const node = pin && (pinnedNodes(pin, nodes)[0]?.Description?.Hostname ?? pin.name)
   const [record] = records
   if (!node || !record || records.some(({ Node }) => Node === node)) return []
   const named = nodes.map(({ ID, Description, Status }) => ({ ID, Name: Description?.Hostname ?? '', Status }))

@@ -1,10 +1,14 @@
 // Keeps a project on one node, for programs that count on that. Pure.
 
+import { LEVELS } from '../../../api/feature-levels.ts'
+import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { isSocketMount } from '../../../api/mounts/socket-checks.ts'
+import { isPinnedTo, type NodePin, pinConstraint, projectPin } from '../../../api/projects/node-pin.ts'
 import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
+import { PROJECT_NODE_ID_LABEL, PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 
@@ -17,8 +21,8 @@ export interface NodeFacts {
 }
 
 export interface NodeChoice {
-  /** a host name; empty if the project may spread */
-  readonly pin: string
+  /** undefined if the project may spread */
+  readonly pin: NodePin | undefined
   readonly warnings: readonly string[]
 }
 
@@ -27,21 +31,80 @@ export function hostnames(nodes: readonly NodeJson[]): readonly string[] {
 }
 
 /**
- * @param given the value of --node. Without the flag, the project stays where an earlier `up` has put it.
+ * @param given the value of --node: a host name, present or former, or a node's id. Without the flag, the project stays where an earlier
+ * `up` has put it.
  * @throws {CliError}
  */
-export function projectNode(given: string | undefined, { current, nodes }: NodeFacts): NodeChoice {
-  const pin = given ?? current.map(({ Labels }) => Labels?.[PROJECT_NODE_LABEL]).find(Boolean) ?? ''
-  if (!given || hostnames(nodes).includes(given)) return { pin, warnings: [] }
-  throw new CliError(`--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`)
+export function projectNode(given: string | undefined, { stack, current, nodes, level }: NodeFacts): NodeChoice {
+  if (given === '') return { pin: undefined, warnings: [] }
+  // The job of a `pre_start` step may be left from before the project's last move.
+  const pins = current
+    .filter(({ Name = '' }) => !isStandInName(Name))
+    .flatMap(({ Labels, TaskTemplate }) => projectPin(Labels, TaskTemplate) ?? [])
+  const named = given === undefined ? undefined : nodeCalled(given, nodes)
+  // A repeated command must not move the project, even if its name has gone to another node. Nor does a new name change any spec.
+  const isKept = (pin: NodePin): boolean =>
+    given === undefined ||
+    pinnedNodes(pin, nodes).some((node) => node === named || namesSince(pin, node).includes(given))
+  const kept = pins.find(isKept)
+  if (kept || given === undefined) return { pin: kept, warnings: kept ? keptWarnings(kept, given, nodes) : [] }
+  if (!named)
+    throw new CliError(
+      `--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`,
+    )
+  const pin = { stack, name: nameOf(named), nodeId: level >= LEVELS.stopTimes ? named.ID : '' }
+  // Without an id, the pin may be the very one that has stayed with an earlier node of that name.
+  if (!pinnedNodes(pin, nodes).includes(named))
+    throw new CliError(
+      `--node: for this project, ${quote(pin.name)} still means another node: finish the upgrade of the managers, or give ${named.ID} a new host name`,
+    )
+  return { pin, warnings: keptWarnings(pin, given, nodes) }
 }
 
-export function onNode(desired: DesiredStack, node: string): DesiredStack {
-  if (node === '') return desired
+/** Those that are down come last: a machine that has joined again leaves such a namesake behind. */
+export function pinnedNodes(pin: NodePin, nodes: readonly NodeJson[]): readonly NodeJson[] {
+  return downLast(nodes).filter(({ ID, Description = {}, PinMarks }) =>
+    isPinnedTo(pin, { id: ID, description: Description, pinMarks: PinMarks }),
+  )
+}
+
+function nodeCalled(given: string, all: readonly NodeJson[]): NodeJson | undefined {
+  const nodes = downLast(all)
+  const [former, another] = nodes.filter(({ FormerHostnames }) => FormerHostnames?.includes(given))
+  return nodes.find((node) => node.ID === given || nameOf(node) === given) ?? (another ? undefined : former)
+}
+
+/** A name that the node gave up before the pin was made cannot be that of a repeated command. */
+function namesSince({ name }: NodePin, { FormerHostnames: names = [] }: NodeJson): readonly string[] {
+  return names.includes(name) ? names.slice(names.lastIndexOf(name)) : [name]
+}
+
+function keptWarnings(pin: NodePin, given: string | undefined, nodes: readonly NodeJson[]): readonly string[] {
+  const pinned = pinnedNodes(pin, nodes)
+  const [node] = pinned
+  if (!node)
+    return [`the project is kept on ${printable(pin.name)}, but no node is known by that name: choose one with --node`]
+  if (given === undefined || pinned.some((one) => one.ID === given || nameOf(one) === given)) return []
+  const namesake = downLast(nodes).find((one) => nameOf(one) === given)
+  const move = namesake ? `. To move it to the node that has the name now, use --node ${namesake.ID}` : ''
+  return [`the project is kept on ${printable(nameOf(node))}, which was called ${printable(given)}${move}`]
+}
+
+function downLast(nodes: readonly NodeJson[]): readonly NodeJson[] {
+  return nodes.toSorted((a, b) => Number(a.Status?.State === 'down') - Number(b.Status?.State === 'down'))
+}
+
+function nameOf({ Description }: NodeJson): string {
+  return Description?.Hostname ?? ''
+}
+
+export function onNode(desired: DesiredStack, pin: NodePin | undefined): DesiredStack {
+  if (!pin) return desired
+  const labels = { [PROJECT_NODE_LABEL]: pin.name, ...(pin.nodeId && { [PROJECT_NODE_ID_LABEL]: pin.nodeId }) }
   return withSpecs(desired, ({ Labels, TaskTemplate: task, ...spec }) => {
-    const Constraints = [...(task?.Placement?.Constraints ?? []), `node.hostname==${node}`]
+    const Constraints = [...(task?.Placement?.Constraints ?? []), pinConstraint(pin)]
     const TaskTemplate = { ...task, Placement: { ...task?.Placement, Constraints } }
-    return { ...spec, Labels: { ...Labels, [PROJECT_NODE_LABEL]: node }, TaskTemplate }
+    return { ...spec, Labels: { ...Labels, ...labels }, TaskTemplate }
   })
 }
 

@@ -9,7 +9,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { closedText } from '../../placement/bind-home-filter.ts'
 import { find } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
+import { nodeSuitsTask } from '../../tasks/constraint.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { isSlotOf } from '../../volumes/records/volume-users.ts'
 
@@ -48,7 +48,7 @@ export function nodeOfMounts(
   if (apart) throw refused(`${place(first)}, but ${place(apart)}`, INSTEAD)
   const node = view.get('node', nodeId)
   const here = place({ ...first, nodeIds: [nodeId] })
-  if (node && !nodeMeetsExpressions(node, replica.spec.Placement?.Constraints))
+  if (node && !nodeSuitsTask(node, replica))
     throw refused(`${here}, which the constraints of ${replica.serviceName} exclude`, INSTEAD)
   if (node && closedText(node)) throw new CodedError('CONFLICT', `--volume does not work: ${here}${closedText(node)}`)
   return nodeId

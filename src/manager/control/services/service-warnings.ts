@@ -11,7 +11,7 @@ import { compareText } from '../../../lib/text/compare-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
+import { nodeSuitsService } from '../../tasks/constraint.ts'
 import { updateSettings } from '../../tasks/service-settings.ts'
 
 /** Docker's interval between health checks if neither the spec nor the image sets one. */
@@ -94,14 +94,13 @@ function monitorWarning(what: 'update' | 'rollback', spec: ServiceSpec, detectio
 const START_INTERVAL_SINCE = 25
 const MAX_NAMES = 3
 
-export function engineWarnings(view: StoreView, { Name, TaskTemplate: task }: ServiceSpec): readonly string[] {
+export function engineWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
+  const { Name, TaskTemplate: task } = spec
   const { StartInterval, Test } = task?.ContainerSpec?.Healthcheck ?? {}
   if (!StartInterval || Test?.[0] === 'NONE') return []
   const names = view
     .list('node')
-    .filter(
-      (node) => isOlderThan(node, START_INTERVAL_SINCE) && nodeMeetsExpressions(node, task?.Placement?.Constraints),
-    )
+    .filter((node) => isOlderThan(node, START_INTERVAL_SINCE) && nodeSuitsService(node, spec))
     .map(({ id, description }) => description.Hostname || id)
     .sort(compareText)
   if (names.length === 0) return []

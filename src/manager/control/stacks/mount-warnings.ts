@@ -16,7 +16,7 @@ import { someOf } from '../../../lib/text/some-of.ts'
 import { withKept } from '../../../planner/plan-stack.ts'
 import { isPlain } from '../../rbac/rules/mount-rules.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
+import { nodeSuitsService } from '../../tasks/constraint.ts'
 import { isGlobal, isJob, replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isReadyAndActive } from '../../tasks/slots.ts'
 import { imageOf, nodesWithImage } from './image-volumes.ts'
@@ -102,8 +102,8 @@ export function mountWarnings(
   return [...new Set(warnings)]
 }
 
-function canRun(node: Node, { TaskTemplate }: ServiceSpec): boolean {
-  return isReadyAndActive(node) && nodeMeetsExpressions(node, TaskTemplate?.Placement?.Constraints)
+function canRun(node: Node, spec: ServiceSpec): boolean {
+  return isReadyAndActive(node) && nodeSuitsService(node, spec)
 }
 
 function namesOf(nodes: readonly Node[]): string {

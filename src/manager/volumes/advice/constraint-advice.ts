@@ -2,12 +2,11 @@
 
 import type { Service, Volume } from '../../../api/objects.ts'
 import { projectCommand } from '../../../api/projects/project-command.ts'
-import { PROJECT_NODE_LABEL } from '../../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
+import { nodeMeets, type StoredConstraint, serviceConstraints } from '../../tasks/constraint.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { movingGroup } from '../moves/moving-group.ts'
 import { groupOf } from '../records/volume-users.ts'
@@ -19,24 +18,23 @@ export function constraintAdvice(view: StoreView, volume: Volume): readonly stri
   const lost = view.get('node', volume.nodeId)
   if (!isDown(lost)) return []
   const others = view.list('node').filter((node) => !isDown(node))
-  const isOfLostNode = (constraint: string): boolean =>
-    (!lost || nodeMeetsExpressions(lost, [constraint])) &&
-    !others.some((node) => nodeMeetsExpressions(node, [constraint]))
+  const isOfLostNode = (constraint: StoredConstraint): boolean =>
+    (!lost || nodeMeets(lost, [constraint])) && !others.some((node) => nodeMeets(node, [constraint]))
   const serviceIds = new Set(movingGroup(view, groupOf(view, volume)).tasks.map(({ serviceId }) => serviceId))
   return [...serviceIds]
     .flatMap((id) => view.get('service', id) ?? [])
     .sort((a, b) => compareText(a.spec.Name ?? '', b.spec.Name ?? ''))
     .flatMap((service) => {
-      const unmet = service.spec.TaskTemplate?.Placement?.Constraints?.filter(isOfLostNode) ?? []
+      const unmet = serviceConstraints(service.spec).filter(isOfLostNode)
       return unmet.length > 0 ? adviceFor(service, unmet) : []
     })
     .slice(0, MAX_SERVICES)
 }
 
-function adviceFor({ spec: { Name = '', Labels = {} } }: Service, constraints: readonly string[]): string {
+function adviceFor({ spec: { Name = '', Labels = {} } }: Service, unmet: readonly StoredConstraint[]): string {
+  const constraints = unmet.map(({ text }) => text)
   const fact = `no other node meets the constraint ${constraints.join(' and ')} of ${Name}`
-  const projectNode = Labels[PROJECT_NODE_LABEL]
-  if (projectNode && constraints.includes(`node.hostname==${projectNode}`))
+  if (unmet.some(({ pin }) => pin))
     return `${fact}, which \`--node\` has set: run \`${projectCommand('up', Labels[STACK_LABEL])} --node NODE\` in the project's folder, with another node`
   // The update cannot converge before the data is back, so the command must not wait for that.
   const removals = constraints.flatMap((constraint) => ['--constraint-rm', constraint])

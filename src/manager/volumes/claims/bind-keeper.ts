@@ -10,7 +10,6 @@ import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Service, Task, Volume } from '../../../api/objects.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
 import { settingValue } from '../../../api/settings/setting.ts'
-import type { TaskSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
@@ -26,7 +25,7 @@ import {
   taskFollowsBindData,
   writtenPaths,
 } from '../../tasks/bind-data.ts'
-import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
+import { nodeMeets, type StoredConstraint, serviceConstraints, taskConstraints } from '../../tasks/constraint.ts'
 import { mayHaveDatabase, serversNeeding } from '../../tasks/database-folder.ts'
 import { withPresentRole } from '../../tasks/service-role.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
@@ -94,14 +93,16 @@ export class BindKeeper implements Controller {
 
 /** Whether an unfinished update has moved the task by its constraints. The claims then stay, so that a rollback returns to the data. */
 function mayRollBack(view: StoreView, { updateStatus, previousSpec }: Service, task: Task): boolean {
-  const admits = ({ nodeId }: Volume, spec: TaskSpec | undefined): boolean => {
+  const admits = ({ nodeId }: Volume, constraints: readonly StoredConstraint[]): boolean => {
     const node = view.get('node', nodeId)
-    return node !== undefined && nodeMeetsExpressions(node, spec?.Placement?.Constraints)
+    return node !== undefined && nodeMeets(node, constraints)
   }
   const state = updateStatus?.State
   if (state !== 'updating' && state !== 'paused' && state !== 'rollback_started') return false
-  const before = state === 'rollback_started' ? undefined : previousSpec?.TaskTemplate
-  return claimedDirectories(view, task).some((volume) => admits(volume, before) && !admits(volume, task.spec))
+  const before = state === 'rollback_started' ? undefined : previousSpec
+  return claimedDirectories(view, task).some(
+    (volume) => admits(volume, serviceConstraints(before)) && !admits(volume, taskConstraints(task)),
+  )
 }
 
 /** Moves the slot's claims to the task's node. */

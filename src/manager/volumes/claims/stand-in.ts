@@ -11,9 +11,9 @@ import { serviceKind } from '../../tasks/service-settings.ts'
 import { isLive } from '../../tasks/slots.ts'
 import { slotsWithData } from './seniority.ts'
 
-/** The labels that the job keeps: those about its container and data. Other programs' labels could route traffic to it. */
+/** The labels that the job keeps: those about its container, node and data. Other programs' labels could route traffic to it. */
 const KEPT_SETTING =
-  /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|network-of$|binds$|volumes\.wait$)/
+  /^io\.swarmctl\.(container\.(?!privileged$|mac-address$)|docker-socket\.|pull-policy$|network-of$|project-node(-id)?$|binds$|volumes\.wait$)/
 
 export const STAND_IN_MODE: Pick<ServiceSpec, 'Mode' | 'EndpointSpec'> = {
   Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },

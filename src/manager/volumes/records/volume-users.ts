@@ -12,7 +12,7 @@ import { firstLineage, type Lineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeCopy, VolumeSlot } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeMeetsExpressions } from '../../tasks/constraint.ts'
+import { nodeSuitsTask } from '../../tasks/constraint.ts'
 import { labelsOf, mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { serviceKind } from '../../tasks/service-settings.ts'
 import { isDown, isLive, mayRun } from '../../tasks/slots.ts'
@@ -221,9 +221,9 @@ export function mayHaveContents(volume: Volume): boolean {
 }
 
 /** Whether the slot's constraints allow the volume's node. */
-export function admits(view: StoreView, { spec }: SlotSpec, { nodeId }: Volume): boolean {
+export function admits(view: StoreView, slot: SlotSpec, { nodeId }: Volume): boolean {
   const node = view.get('node', nodeId)
-  return !node || nodeMeetsExpressions(node, spec.Placement?.Constraints)
+  return !node || nodeSuitsTask(node, slot)
 }
 
 export function isKept({ spec }: Volume): boolean {

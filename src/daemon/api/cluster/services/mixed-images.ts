@@ -9,7 +9,7 @@ import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
 import { parseTime } from '../../../../lib/time/clock.ts'
-import { nodeMeetsExpressions } from '../../../../manager/tasks/constraint.ts'
+import { nodeSuitsService } from '../../../../manager/tasks/constraint.ts'
 import { asList, asObject } from '../../../engine/engine-json.ts'
 import type { NodeAnswer } from '../../view/cluster-engines.ts'
 
@@ -31,9 +31,9 @@ export async function mixedImageWarnings(
   nodes: readonly Node[],
   ask: Ask,
 ): Promise<readonly string[]> {
-  const { ContainerSpec: { Image = '' } = {}, Placement } = spec.TaskTemplate ?? {}
+  const { ContainerSpec: { Image = '' } = {} } = spec.TaskTemplate ?? {}
   const mayRun = (node: Node): boolean =>
-    (node.spec.Availability ?? 'active') === 'active' && nodeMeetsExpressions(node, Placement?.Constraints)
+    (node.spec.Availability ?? 'active') === 'active' && nodeSuitsService(node, spec)
   const asked = nodes.filter((node) => node.role === 'manager' || mayRun(node)).slice(0, MAX_NODES)
   if (Image.includes('@') || asked.length < 2) return []
   const copies = (await ask(asked, `/images/${encodeURIComponent(Image)}/json`, ANSWER_WITHIN_MS)).flatMap(copyIn)
