@@ -100,6 +100,35 @@ scenario('workers and managers follow a new address, or say that theirs is gone'
   await follows(n1, lan(52), '.ManagerStatus.Addr')
 })
 
+scenario('the only manager follows its link to another name, or names a command that keeps the cluster', async (t) => {
+  const net = await NetworkLab.form(lab, 'worker')
+  await net.swarmctl('swarm update --dispatcher-heartbeat 60s')
+  const containers = await net.containerIds()
+  const isFoundAt = async (address: string): Promise<void> => {
+    await net.until(`n1 is at ${address}`, async () =>
+      (await n1.swarmctl(['swarm', 'join-token', 'worker'])).stdout.includes(address),
+    )
+    for (const host of [n2, n3])
+      await net.until(
+        `${host.name} rejoins`,
+        async () => (await host.swarmctl(['swarm', 'rejoin', address])).code === 0,
+      )
+    t.ok(await net.whole(), `n1 at ${address}`)
+  }
+  await shell(n1, 'ip -4 addr flush dev eth0; ip link set eth0 down; ip link set eth0 name ens3; ip link set ens3 up')
+  await shell(n1, `ip addr add ${lan(61)}/24 dev ens3`)
+  await isFoundAt(`${lan(61)}:2377`)
+
+  await n1.stopSwarmd()
+  await shell(n1, `ip -4 addr flush dev ens3; ip addr add ${lan(62)}/24 dev ens3; ip addr add ${lan(63)}/24 dev ens3`)
+  await n1.startSwarmd()
+  const remedy = 'swarm init --force-new-cluster --advertise-addr ADDRESS:2377'
+  await net.until('n1 names the remedy', async () => (await n1.swarmctl(['status'])).stdout.includes(remedy))
+  await net.swarmctl(remedy.replace('ADDRESS', lan(62)))
+  await isFoundAt(`${lan(62)}:2377`)
+  t.same(await net.containerIds(), containers, 'no container is replaced')
+})
+
 /** The first one lies in the default node subnet. */
 const tailnetAddress = ({ plan }: LabHost): string => ['100.97.5.1', '100.70.1.2', '100.120.9.3'][plan.number - 1] ?? ''
 const TAILNET_PEER = '100.97.5.5'
