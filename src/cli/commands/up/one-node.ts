@@ -8,22 +8,31 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 
+export interface NodeFacts {
+  readonly stack: string
+  readonly current: readonly ServiceSpec[]
+  readonly nodes: readonly NodeJson[]
+  /** the cluster's feature level; it matters only if a node is given */
+  readonly level: number
+}
+
+export interface NodeChoice {
+  /** a host name; empty if the project may spread */
+  readonly pin: string
+  readonly warnings: readonly string[]
+}
+
 export function hostnames(nodes: readonly NodeJson[]): readonly string[] {
   return nodes.flatMap(({ Description }) => Description?.Hostname ?? []).sort()
 }
 
 /**
  * @param given the value of --node. Without the flag, the project stays where an earlier `up` has put it.
- * @returns a host name; empty if the project may spread
  * @throws {CliError}
  */
-export function projectNode(
-  given: string | undefined,
-  current: readonly ServiceSpec[],
-  nodes: readonly NodeJson[],
-): string {
-  if (given === undefined) return current.map(({ Labels }) => Labels?.[PROJECT_NODE_LABEL]).find(Boolean) ?? ''
-  if (given === '' || hostnames(nodes).includes(given)) return given
+export function projectNode(given: string | undefined, { current, nodes }: NodeFacts): NodeChoice {
+  const pin = given ?? current.map(({ Labels }) => Labels?.[PROJECT_NODE_LABEL]).find(Boolean) ?? ''
+  if (!given || hostnames(nodes).includes(given)) return { pin, warnings: [] }
   throw new CliError(`--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`)
 }
 
