@@ -5,6 +5,7 @@ import { ACCESS_LABEL_PREFIX } from '../rbac/remote-access.ts'
 import {
   FILLED_FROM_LABEL,
   IMAGE_VOLUME_LABEL,
+  PROJECT_NODE_ID_LABEL,
   PROJECT_NODE_LABEL,
   PROJECT_PATH_LABEL,
 } from '../stacks/project-files.ts'
@@ -69,6 +70,15 @@ export const WRITTEN: readonly Setting[] = [
     help: 'the node on which `up --node` keeps the service’s project',
     format: ANY_TEXT,
     level: LEVELS.projectHabits,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: PROJECT_NODE_ID_LABEL,
+    scopes: ['service'],
+    help: 'the id that this node had when `up --node` chose it',
+    format: ANY_TEXT,
+    level: LEVELS.stopTimes,
     role: 'deployer',
     writer: 'swarmctl',
   }),

@@ -17,6 +17,7 @@ import { anyOf, Flags } from '../../line/flags.ts'
 import { resolveImage } from '../service/image-digest.ts'
 import { type Prepared, prepareStack, requireManager } from '../stack/deploy.ts'
 import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
+import { featureLevel } from '../stack/feature-level.ts'
 import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
@@ -146,7 +147,8 @@ export async function planProject(
     ) ?? runningText(stack, onNodes)
   if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
   if (clash) context.stderr.write(`${clash}\n`)
-  const node = projectNode(given.maybe('node'), current, nodes)
+  const level = given.maybe('node') ? await featureLevel(client) : 0
+  const node = projectNode(given.maybe('node'), { stack, current, nodes, level })
   const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
   const remembered = pulled.read()
   const behind = waitingBuilds(stack, loaded.model, remembered, current)
@@ -173,6 +175,7 @@ export async function planProject(
       ...loaded.warnings,
       ...builds.warnings,
       ...namesakes,
+      ...node.warnings,
       ...orphanWarnings(
         isQuiet
           ? []
@@ -184,7 +187,7 @@ export async function planProject(
       ),
     ],
     complete: (desired) => {
-      const placed = onNode(withDeployedImages(desired, builds.unbuilt, current), node)
+      const placed = onNode(withDeployedImages(desired, builds.unbuilt, current), node.pin)
       const packed = withProjectFiles(
         placed,
         { stack, root: settings.directory },
