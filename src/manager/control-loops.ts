@@ -19,6 +19,7 @@ import { StartFirstWatch } from './orchestrator/start-first-watch.ts'
 import { TaskReaper } from './orchestrator/task-reaper.ts'
 import { CertificateController } from './proxy/certificate-controller.ts'
 import { ProxyController } from './proxy/proxy-controller.ts'
+import { VolumeOwners } from './rbac/volume-owners.ts'
 import { JoinWatch } from './rebalance/join-watch.ts'
 import { Rebalancer } from './rebalance/rebalancer.ts'
 import { ReleaseController } from './releases/release-controller.ts'
@@ -56,6 +57,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new StartFirstWatch(),
     new BindKeeper(),
     new ProjectClaims(),
+    new VolumeOwners(),
     new HostnameKeeper(),
     new Rebalancer(),
     new JoinWatch(),

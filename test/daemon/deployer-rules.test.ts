@@ -237,6 +237,8 @@ t.test('case 18: tasks tell their worker which volumes a deployer has named', as
   await api.update(api.ci, mounting('shop_b', 'shop_c'))
   t.same(told(), ['shop_a', 'shop_c'])
   await api.update(api.admin, mounting('shop_b', 'shop_c'))
+  t.same(told(), ['shop_a', 'shop_c'], 'such an update may keep the target of a rollback')
+  await api.update(api.admin, mounting('shop_b', 'shop_c'))
   t.same(told(), ['shop_c'])
 })
 

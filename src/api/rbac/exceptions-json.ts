@@ -10,11 +10,13 @@ export interface ExceptionsJson {
   readonly Folders?: readonly string[]
   readonly Secrets?: readonly string[]
   readonly Configs?: readonly string[]
+  readonly Volumes?: readonly string[]
 }
 
 export interface StackJson {
   readonly Name: string
-  readonly Exceptions: Required<ExceptionsJson>
+  /** A manager below feature level 18 omits `Volumes`. */
+  readonly Exceptions: Required<Omit<ExceptionsJson, 'Volumes'>> & Pick<ExceptionsJson, 'Volumes'>
 }
 
 export interface ChangedExceptionsJson extends StackJson {
@@ -28,6 +30,7 @@ export const exceptionsDecoder: Decoder<ExceptionsJson> = object<ExceptionsJson>
   Folders: texts,
   Secrets: texts,
   Configs: texts,
+  Volumes: texts,
 })
 
 export function exceptionsOf({
@@ -37,11 +40,23 @@ export function exceptionsOf({
   Folders = [],
   Secrets = [],
   Configs = [],
+  Volumes = [],
 }: ExceptionsJson): Exceptions {
-  return { networks: Networks, hosts: Hosts, ports: Ports, folders: Folders, secrets: Secrets, configs: Configs }
+  return {
+    networks: Networks,
+    hosts: Hosts,
+    ports: Ports,
+    folders: Folders,
+    secrets: Secrets,
+    configs: Configs,
+    volumes: Volumes,
+  }
 }
 
-export function stackJson(Name: string, { networks, hosts, ports, folders, secrets, configs }: Exceptions): StackJson {
+export function stackJson(
+  Name: string,
+  { networks, hosts, ports, folders, secrets, configs, volumes = [] }: Exceptions,
+): StackJson {
   return {
     Name,
     Exceptions: {
@@ -51,6 +66,7 @@ export function stackJson(Name: string, { networks, hosts, ports, folders, secre
       Folders: folders,
       Secrets: secrets,
       Configs: configs,
+      Volumes: volumes,
     },
   }
 }

@@ -39,6 +39,8 @@ export interface VolumeRecord {
   readonly formerHolders?: readonly string[] | undefined
   /** other volumes, each as `node/name`, whose data has diverged from this volume's data */
   readonly rivals?: readonly string[] | undefined
+  /** The stack that an admin has deployed the volume with, if its labels and name do not show that. Its deployers may mount it. */
+  readonly owner?: string | undefined
   /** the slots that have a claim on this volume */
   readonly slots: readonly VolumeSlot[]
   /**

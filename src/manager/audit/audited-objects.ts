@@ -224,8 +224,8 @@ function exceptionValues(before: readonly string[], after: readonly string[]): V
 
 function flagsOf(object: StoreObject | undefined): readonly string[] {
   if (object?.kind !== 'stack') return []
-  const { networks, hosts, ports, folders }: Stack['exceptions'] = object.exceptions
-  return Object.entries({ network: networks, host: hosts, port: ports, folder: folders }).flatMap(([flag, values]) =>
-    values.map((value) => `--${flag} ${value}`),
+  const { networks, hosts, ports, folders, volumes = [] }: Stack['exceptions'] = object.exceptions
+  return Object.entries({ network: networks, host: hosts, port: ports, folder: folders, volume: volumes }).flatMap(
+    ([flag, values]) => values.map((value) => `--${flag} ${value}`),
   )
 }

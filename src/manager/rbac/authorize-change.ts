@@ -116,7 +116,7 @@ export function authorizeWanted(
   // does.
   const losesLimit = without(before, violations).some(({ rule }) => rule === 'label')
   if (lock && (update.kind === 'deploy' || losesLimit))
-    throw forbidden(wanted, lock, {
+    throw forbidden(wanted, withAllFlags(lock, violations.filter(isLocking)), {
       consequence:
         update.kind === 'deploy' ? ', so a deployer may not change it' : ', and the rollback changes its settings',
     })

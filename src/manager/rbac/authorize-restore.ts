@@ -6,6 +6,7 @@ import { type Rights, sees } from '../../api/rbac/rights.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
+import { NO_EXCEPTIONS } from './exceptions.ts'
 import { volumeViolations } from './rules/mount-rules.ts'
 import { OUTSIDE_STACKS, stackIn, whyNotOwned } from './rules/stack-names.ts'
 import { forbidden, scopeOf } from './rules/violation.ts'
@@ -33,10 +34,11 @@ export function changesOnlyRestore(next: Volume, stored: Volume | undefined): bo
  */
 export function authorizeRestore(view: StoreView, rights: Rights, volume: Volume, isNew: boolean): string {
   const { spec, slots, guest } = volume
-  const stack = stackIn(spec) ?? ((slots[0] ?? guest)?.stack || undefined)
+  const stack = stackIn(spec) ?? volume.owner ?? ((slots[0] ?? guest)?.stack || undefined)
   if (stack === undefined) throw forbidden(volume, OUTSIDE_STACKS)
   if (!sees(rights, stack)) throw forbidden(volume, { rule: 'stack', does: 'belongs to none of your stacks' })
-  const scope = scopeOf(view, stack)
+  // An exception lets the stack mount a volume, but not replace the data of those who share it.
+  const scope = { ...scopeOf(view, stack), exceptions: NO_EXCEPTIONS }
   const mount: MountSpec = { Type: 'volume', Source: spec.Name, VolumeOptions: { Labels: { [STACK_LABEL]: stack } } }
   const [violation] = volumeViolations({ TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }, scope)
   // An admin may have given the stack a volume with any name. A deployer creates none under such a name.

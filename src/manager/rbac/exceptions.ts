@@ -5,7 +5,15 @@ import type { Exceptions } from '../../api/rbac/records.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { CodedError } from '../../lib/errors.ts'
 
-export const NO_EXCEPTIONS: Exceptions = { networks: [], hosts: [], ports: [], folders: [], secrets: [], configs: [] }
+export const NO_EXCEPTIONS: Exceptions = {
+  networks: [],
+  hosts: [],
+  ports: [],
+  folders: [],
+  secrets: [],
+  configs: [],
+  volumes: [],
+}
 export const READ_ONLY_SUFFIX = ':ro'
 
 /** Read access to one of these folders, or to a parent folder, gives control of the node or the data of other stacks. */
@@ -32,7 +40,7 @@ export interface PortRange {
 }
 
 /** Each function returns the canonical form in which an exception is stored. */
-const SPELLINGS: { readonly [Kind in keyof Exceptions]: (text: string) => string } = {
+const SPELLINGS: { readonly [Kind in keyof Exceptions]-?: (text: string) => string } = {
   networks: (name) => {
     if (['host', 'bridge', 'none'].includes(name)) refuse('network', name, "it is the node's own")
     return /^[a-zA-Z0-9][\w-]{0,62}$/.test(name) ? name : refuse('network', name, 'must be the name of a network')
@@ -51,13 +59,14 @@ const SPELLINGS: { readonly [Kind in keyof Exceptions]: (text: string) => string
     const problem = folderProblem(folder)
     return problem === undefined ? folder : refuse('folder', text, problem)
   },
-  secrets: (name) => payloadName('secret', name),
-  configs: (name) => payloadName('config', name),
+  secrets: (name) => objectName('secret', name),
+  configs: (name) => objectName('config', name),
+  volumes: (name) => objectName('volume', name),
 }
 
 export const EXCEPTION_KINDS = Object.keys(NO_EXCEPTIONS) as readonly (keyof Exceptions)[]
 
-export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[]): Exceptions {
+export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[]): Required<Exceptions> {
   return {
     networks: make('networks'),
     hosts: make('hosts'),
@@ -65,11 +74,12 @@ export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[
     folders: make('folders'),
     secrets: make('secrets'),
     configs: make('configs'),
+    volumes: make('volumes'),
   }
 }
 
 /** @throws {CodedError} INVALID_PARAMETER */
-export function spelledExceptions(given: Partial<Exceptions>): Exceptions {
+export function spelledExceptions(given: Partial<Exceptions>): Required<Exceptions> {
   return mapExceptions((kind) => {
     const texts = given[kind] ?? []
     if (texts.length <= LIMITS.stackExceptions) return [...new Set(texts.map(SPELLINGS[kind]))].sort()
@@ -118,7 +128,7 @@ export function canReplaceFolder(outer: string, inner: string): boolean {
   return !outer.endsWith(READ_ONLY_SUFFIX) && isBelow(pathOf(inner), outer)
 }
 
-function payloadName(kind: string, name: string): string {
+function objectName(kind: string, name: string): string {
   return /^[a-zA-Z0-9][\w.-]{0,254}$/.test(name) ? name : refuse(kind, name, `must be the name of a ${kind}`)
 }
 

@@ -1,10 +1,12 @@
 // A node may have a volume with options such as `o=bind` that managers know nothing about, for example one that was created manually. So
 // managers record which volumes a deployer has added to a service, and the worker refuses to mount one that has a driver or options.
+// The other volumes of a service are those that an admin has deployed (volume-owner.ts).
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
-import type { ServiceSpec } from '../../api/spec.ts'
+import type { MountSpec, ServiceSpec } from '../../api/spec.ts'
+import { stackIn } from './rules/stack-names.ts'
 
 /** The `plainVolumes` field for a service that gets this spec. A volume stays listed as long as a rollback could mount it again. */
 export function plainVolumes(
@@ -12,12 +14,21 @@ export function plainVolumes(
   spec: ServiceSpec,
   current: Service | undefined,
 ): Pick<Service, 'plainVolumes'> {
-  const [before, after] = [sourcesIn(current?.spec ?? {}), sourcesIn(spec)]
-  const kept = (current?.plainVolumes ?? []).filter((source) => before.has(source) || after.has(source))
-  const added = role === 'admin' ? [] : [...after].filter((source) => !before.has(source))
+  const { spec: before = {}, previousSpec } = current ?? {}
+  // Some updates keep `previousSpec` as the target of a rollback.
+  const mounted = new Set([previousSpec, before, spec].flatMap(namedVolumes).map(({ Source }) => Source))
+  const kept = (current?.plainVolumes ?? []).filter((source) => mounted.has(source))
+  // Whoever declares an external volume as the stack's own has added it.
+  const isKnown = (mount: MountSpec): boolean =>
+    namedVolumes(before).some(
+      (old) => old.Source === mount.Source && (isDeclared(old, before) || !isDeclared(mount, spec)),
+    )
+  const added =
+    role === 'admin' ? [] : namedVolumes(spec).flatMap((mount) => (isKnown(mount) ? [] : (mount.Source ?? '')))
   return current?.plainVolumes || added.length > 0 ? { plainVolumes: [...new Set([...kept, ...added])] } : {}
 }
 
-function sourcesIn(spec: ServiceSpec): ReadonlySet<string> {
-  return new Set(namedVolumes(spec).map(({ Source = '' }) => Source))
+/** A stack file labels the volumes that it defines. An external volume has no such label. */
+export function isDeclared({ VolumeOptions }: MountSpec, spec: ServiceSpec): boolean {
+  return stackIn(spec) !== undefined && stackIn(VolumeOptions) === stackIn(spec)
 }

@@ -64,8 +64,8 @@ function seesCertificate({ id }: Certificate, rights: Rights, view: StoreView): 
 
 /** A folder or a manually created volume has no stack label. It belongs to the stacks whose services use it. */
 function seesVolume(volume: Volume, rights: Rights, view: StoreView): boolean {
-  const { spec, slots, guest } = volume
-  if (isLabelled(volume, rights, view)) return true
+  const { spec, slots, guest, owner } = volume
+  if (isLabelled(volume, rights, view) || (owner !== undefined && sees(rights, owner))) return true
   return (
     spec.Labels[STACK_LABEL] === undefined &&
     [...slots, ...(guest ? [guest] : [])].some((claim) => seesClaim(view, rights, claim))

@@ -8,6 +8,7 @@ import type { StoreEvent, StoreView, Transaction } from '../../../src/manager/st
 import { aConfig } from '../../support/objects.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { type ClusterProperty, ClusterViolation } from '../world/cluster-violation.ts'
+import { VolumeOwnerWatch } from './cluster-volume-owners.ts'
 
 /** the smallest limit that a cluster can set */
 export const AUDIT_RECORDS = 100
@@ -45,12 +46,14 @@ interface History {
 
 export class RbacWatch {
   readonly #cluster: SimulatedCluster
+  readonly #owners: VolumeOwnerWatch
   readonly #marked = new Map<string, Marked>()
   readonly #histories: History[] = []
   #open: { readonly marked: Marked; readonly events: StoreEvent[] } | undefined
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
+    this.#owners = new VolumeOwnerWatch(cluster)
     cluster.observers.add((event, view) => this.#observe(event, view))
   }
 
@@ -93,6 +96,7 @@ export class RbacWatch {
       this.#open?.events.push(event)
       if (event.index === this.#history.loadedAt) return
       if (this.#open?.marked.isRestricted) this.#checkRight(this.#open.marked.request, event)
+      this.#owners.observe(event, this.#open?.marked.isRestricted === true, this.#history.stacks)
       this.#follow(event)
     }
     if (event.objectKind !== 'audit') return

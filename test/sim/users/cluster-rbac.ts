@@ -26,6 +26,7 @@ import { visibleView } from '../../../src/manager/rbac/scoped-view.ts'
 import { userNamed } from '../../../src/manager/rbac/users.ts'
 import type { Proposer } from '../../../src/manager/store/types.ts'
 import { RbacWatch, type WatchedRequest } from '../checks/cluster-rbac-watch.ts'
+import { UNPREFIXED_VOLUMES } from '../checks/cluster-volume-owners.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { Requests } from './cluster-requests.ts'
@@ -76,7 +77,9 @@ export class RbacUsers {
     const serial = this.#random.float() < 0.9 ? serials.at(-1) : this.#pick(serials)
     const isTried = serial === undefined || this.#random.float() < 0.15
     const caller: Caller = isTried ? { ...LOCAL, as: name } : { ...LOCAL, identity: { kind: 'user', name, serial } }
-    this.#send(caller, this.#deployment(stack, this.#random.float() < 0.6 ? port : undefined))
+    const volume = this.#random.float() < 0.3 ? this.#pick(UNPREFIXED_VOLUMES) : undefined
+    const deployer = volume && this.#random.float() < 0.15 ? LOCAL : caller
+    this.#send(deployer, this.#deployment(stack, !volume && this.#random.float() < 0.6 ? port : undefined, volume))
   }
 
   #administration(name: string, stack: string, port: number): Intent {
@@ -101,10 +104,15 @@ export class RbacUsers {
         updateUser(context, LOCAL, { name, version: requireUser(context.view, name).meta.version }, spec),
       )
     }
-    const given = { ...NO_EXCEPTIONS, ports: [`${port}`] }
+    const volume = this.#random.float() < 0.3 ? this.#pick(UNPREFIXED_VOLUMES) : undefined
+    const given = { ...NO_EXCEPTIONS, ...(volume ? { volumes: [volume] } : { ports: [`${port}`] }) }
     const [verb, change] = drawn < 0.82 ? ['allow', allow] : ['disallow', disallow]
     const perform: Intent['perform'] = (context) => change(context, stack, given)
-    return { text: `stack ${verb} ${stack} --port ${port}`, action: 'administer', perform }
+    return {
+      text: `stack ${verb} ${stack} ${volume ? `--volume ${volume}` : `--port ${port}`}`,
+      action: 'administer',
+      perform,
+    }
   }
 
   #userSpec(Name: string): UserSpecJson {
@@ -120,12 +128,19 @@ export class RbacUsers {
     this.#serials.set(Name, [...(this.#serials.get(Name) ?? []), new X509Certificate(Certificate).serialNumber])
   }
 
-  #deployment(stack: string, port: number | undefined): Intent {
-    const Name = `${stack}_${this.#pick(['web', 'api'])}`
+  #deployment(stack: string, port: number | undefined, volume: string | undefined): Intent {
+    const Name = `${stack}_${volume ?? this.#pick(['web', 'api'])}`
+    const Labels = { [STACK_LABEL]: this.#random.float() < 0.9 ? stack : this.#pick(STACKS) }
+    const mount = {
+      Type: 'volume',
+      Target: '/data',
+      ...(this.#random.float() < 0.7 && { VolumeOptions: { Labels } }),
+    } as const
+    const Mounts = volume === undefined ? undefined : [{ ...mount, Source: volume }]
     const spec: ServiceSpec = {
       Name,
-      Labels: { [STACK_LABEL]: this.#random.float() < 0.9 ? stack : this.#pick(STACKS) },
-      TaskTemplate: { ContainerSpec: { Image: `good:${this.#random.below(3)}` } },
+      Labels,
+      TaskTemplate: { ContainerSpec: { Image: `good:${this.#random.below(3)}`, ...(Mounts && { Mounts }) } },
       Mode: { Replicated: { Replicas: this.#random.below(2) } },
       EndpointSpec: { Ports: port === undefined ? [] : [{ PublishedPort: port, TargetPort: 80 }] },
     }

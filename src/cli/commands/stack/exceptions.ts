@@ -1,10 +1,13 @@
 // `stack allow`, `stack disallow` and `stack exceptions`: what a stack's deployers may use outside that stack.
 
+import { LEVELS } from '../../../api/feature-levels.ts'
 import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/rbac/exceptions-json.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import type { Command, Context } from '../../command.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { type Flag, type Flags, formatFlag, listType } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'
+import { featureLevel } from './feature-level.ts'
 import { checkStackName } from './stack-objects.ts'
 
 const FLAGS: readonly Flag[] = [
@@ -14,6 +17,7 @@ const FLAGS: readonly Flag[] = [
   { name: 'network', type: listType, help: 'Network outside the stack to join', complete: 'network' },
   { name: 'port', type: listType, help: 'Port or range to publish ("8080", "53/udp", "8000-8099")' },
   { name: 'secret', type: listType, help: 'Secret outside the stack to use', complete: 'secret' },
+  { name: 'volume', type: listType, help: 'Volume outside the stack to mount, such as an external one' },
 ]
 
 function change(verb: 'allow' | 'disallow'): Command['run'] {
@@ -26,8 +30,14 @@ function change(verb: 'allow' | 'disallow'): Command['run'] {
       Folders: flags.list('folder'),
       Secrets: flags.list('secret'),
       Configs: flags.list('config'),
+      Volumes: flags.list('volume'),
     }
     const client = await context.client()
+    // An older leader would ignore the volumes, and apply the rest.
+    if (body.Volumes?.length && (await featureLevel(client)) < LEVELS.stopTimes)
+      throw new CliError(
+        `--volume needs feature level ${LEVELS.stopTimes}: upgrade every manager. Nothing was changed.`,
+      )
     const path = `/swarmd/stacks/${encodeURIComponent(stack)}/${verb}`
     const changed = await client.json<ChangedExceptionsJson>('POST', path, { body })
     for (const warning of changed.Warnings) context.stderr.write(`${warning}\n`)
@@ -43,17 +53,19 @@ async function list(context: Context, flags: Flags, names: readonly string[]): P
 }
 
 function listing(stacks: readonly StackJson[], format: string): string {
-  const rows = stacks.flatMap(({ Name, Exceptions: { Networks, Hosts, Ports, Folders, Secrets, Configs } }) =>
-    Object.entries({
-      network: Networks,
-      host: Hosts,
-      port: Ports,
-      folder: Folders,
-      secret: Secrets,
-      config: Configs,
-    }).flatMap(([Kind, values]) =>
-      values.map((Allowed) => row('*stack.exceptionContext', { Stack: Name, Kind, Allowed })),
-    ),
+  const rows = stacks.flatMap(
+    ({ Name, Exceptions: { Networks, Hosts, Ports, Folders, Secrets, Configs, Volumes = [] } }) =>
+      Object.entries({
+        network: Networks,
+        host: Hosts,
+        port: Ports,
+        folder: Folders,
+        volume: Volumes,
+        secret: Secrets,
+        config: Configs,
+      }).flatMap(([Kind, values]) =>
+        values.map((Allowed) => row('*stack.exceptionContext', { Stack: Name, Kind, Allowed })),
+      ),
   )
   const headers = { Stack: 'STACK', Kind: 'KIND', Allowed: 'ALLOWED' }
   return renderListing({ format, table: '{{.Stack}}\t{{.Kind}}\t{{.Allowed}}', headers, rows })
@@ -63,7 +75,7 @@ export const exceptionCommands: readonly Command[] = [
   {
     name: 'allow',
     usage: 'OPTIONS STACK',
-    summary: 'Let the deployers of a stack use a network, host name, port, folder, secret or config',
+    summary: 'Let the deployers of a stack use a network, host name, port, folder, volume, secret or config',
     examples:
       '  swarmctl stack allow shop --network front --host shop.example.com\n  swarmctl stack allow shop --port 8080 --folder /srv/shop',
     flags: FLAGS,

@@ -29,7 +29,7 @@ const MAX_WARNINGS = 20
 export async function allow(context: ControlContext, stack: string, given: Exceptions): Promise<ChangedExceptionsJson> {
   const added = requested(context.view, stack, given)
   await proposeCurrent(context, (view) => {
-    const { exceptions } = scopeOf(view, stack)
+    const exceptions = exceptionsIn(view, stack)
     const next = spelledExceptions(mapExceptions((kind) => [...new Set([...exceptions[kind], ...added[kind]])]))
     const ingress = added.networks.find((name) => view.byName('network', name)?.spec.Ingress)
     if (ingress) throw refusal(`invalid network "${ingress}": services join the ingress network by publishing a port`)
@@ -50,7 +50,7 @@ export async function disallow(
   const removed = requested(context.view, stack, given)
   const before = scopeOf(context.view, stack)
   await proposeCurrent(context, (view) => {
-    const { exceptions } = scopeOf(view, stack)
+    const exceptions = exceptionsIn(view, stack)
     // Refuse unknown exceptions: if a typo were silently ignored, the stack would keep its permission.
     for (const kind of EXCEPTION_KINDS) {
       const unknown = removed[kind].find((one) => !exceptions[kind].includes(one))
@@ -65,12 +65,17 @@ export async function disallow(
   return { ...stackJson(stack, after.exceptions), Warnings: remainingUses(before, after).slice(0, MAX_WARNINGS) }
 }
 
-function requested(view: StoreView, stack: string, given: Exceptions): Exceptions {
+function exceptionsIn(view: StoreView, stack: string): Required<Exceptions> {
+  return { volumes: [], ...scopeOf(view, stack).exceptions }
+}
+
+function requested(view: StoreView, stack: string, given: Exceptions): Required<Exceptions> {
   requireLevel(view.cluster(), LEVELS.rbac, 'an exception for a stack')
   const problem = stacksProblem([stack])
   if (problem) throw refusal(problem)
-  if (EXCEPTION_KINDS.every((kind) => given[kind].length === 0))
-    throw refusal('name a network, host, port, folder, secret or config')
+  if (EXCEPTION_KINDS.every((kind) => !given[kind]?.length))
+    throw refusal('name a network, host, port, folder, volume, secret or config')
+  if (given.volumes?.length) requireLevel(view.cluster(), LEVELS.stopTimes, 'an exception for a volume')
   return spelledExceptions(given)
 }
 
@@ -91,7 +96,11 @@ function requireNoNesting(view: StoreView, stack: string, own: readonly string[]
 }
 
 /** The transaction that stores the exceptions. If none is left, it removes the stack's record. */
-function stored({ view, clock, objectId }: ControlContext, name: string, exceptions: Exceptions): Transaction {
+function stored(
+  { view, clock, objectId }: ControlContext,
+  name: string,
+  exceptions: Required<Exceptions>,
+): Transaction {
   const current = view.byName('stack', name)
   const now = formatTime(clock.wallMs())
   const meta = { version: 0, createdAt: now, updatedAt: now }
@@ -118,7 +127,7 @@ function remainingUses(before: Scope, after: Scope): readonly string[] {
 
 // Warnings about likely mistakes in `stack allow`. They are not errors, because an admin may be preparing a stack or a move.
 
-function exceptionWarnings(view: StoreView, stack: string, added: Exceptions): readonly string[] {
+function exceptionWarnings(view: StoreView, stack: string, added: Required<Exceptions>): readonly string[] {
   const isKnown =
     view.list('service').some(({ spec }) => stackIn(spec) === stack) ||
     view.list('user').some(({ rights }) => rights.stacks?.includes(stack))
@@ -131,7 +140,20 @@ function exceptionWarnings(view: StoreView, stack: string, added: Exceptions): r
     ...added.ports.filter((port) => ports.some((one) => portsOverlap(one, port))).map((port) => `${who} port ${port}`),
     ...added.hosts.filter((host) => hosts.some((one) => hostsOverlap(one, host))).map((host) => `${who} host ${host}`),
   ])
-  return [...(isKnown ? [] : [`stack ${stack} has no service and no user yet`]), ...missing, ...new Set(shared)]
+  return [
+    ...(isKnown ? [] : [`stack ${stack} has no service and no user yet`]),
+    ...missing,
+    ...new Set(shared),
+    ...added.volumes.flatMap((name) => volumeWarnings(view, stack, name)),
+  ]
+}
+
+function volumeWarnings(view: StoreView, stack: string, name: string): readonly string[] {
+  const users = view.servicesMounting(name)
+  if (users.length === 0 && view.volumesNamed(name).length === 0) return [`the cluster knows no volume ${name} yet`]
+  return users.flatMap(({ spec }) =>
+    stackIn(spec) === stack ? [] : `service ${spec.Name} already uses volume ${name}`,
+  )
 }
 
 /** The other stacks and services that use, or may use, ports and hosts. */

@@ -1,11 +1,13 @@
-// What a deployer may mount: tmpfs, plain volumes of the stack, and the folders that an admin has allowed.
+// What a deployer may mount: tmpfs, plain volumes of the stack, and the folders and volumes that an admin has allowed.
 
 import { namedVolumes } from '../../../api/kinds/groups.ts'
+import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import type { Driver, Labels, MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
-import type { VolumeSlot } from '../../../api/volumes/record.ts'
+import type { StoreView } from '../../store/types.ts'
 import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
+import { COMPOSE_PROJECT_LABEL, volumeOwner } from '../volume-owner.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { type NamePattern, namePattern, ownsName, stackIn, whyNotOwned } from './stack-names.ts'
@@ -116,31 +118,45 @@ export function volumeViolations(spec: ServiceSpec, scope: Scope): readonly Viol
 }
 
 function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Violation | undefined {
-  const { view, stack } = scope
+  const { view, stack, exceptions } = scope
   const { Source = '', VolumeOptions } = mount
   const mounts = `mounts the volume ${Source}`
   const pattern = namePattern(Source, spec)
   if (!pattern) return { rule: 'foreign-volume', does: `${mounts}, whose template could name any volume` }
-  const isOwnName = ownsName(scope, pattern.prefix, !pattern.isFixed)
-  const badName = `${mounts}, whose name ${whyNotOwned(scope, pattern.prefix)}`
-  // A stack file labels the volumes that it defines. An external volume has no such label and could hold any data.
-  if (!isOwnName && VolumeOptions?.Labels?.[STACK_LABEL] !== stack) return { rule: 'foreign-volume', does: badName }
   const records = pattern.isFixed
     ? view.volumesNamed(pattern.prefix)
     : view.list('volume').filter((volume) => pattern.matches(volume.spec.Name))
   const services = pattern.isFixed ? view.servicesThatMayMount(pattern.prefix) : view.list('service')
   const namesakes = services.flatMap(usesOf).filter((use) => use.pattern?.overlaps(pattern))
+  const isAllowed = pattern.isFixed && exceptions.volumes?.includes(pattern.prefix) === true
+  const flag = pattern.isFixed && isVolumeName(pattern.prefix) ? `--volume ${pattern.prefix}` : undefined
+  const isGiven = (volume: Volume): boolean => volumeOwner(view, volume) === stack
+  const isOwn = (volume: Volume): boolean => stackIn(volume.spec) === stack || isGiven(volume)
+  const isOwnName =
+    ownsName(scope, pattern.prefix, !pattern.isFixed) ||
+    (pattern.isFixed && records.some(isGiven) && records.every(isOwn))
+  const badName = `${mounts}, whose name ${whyNotOwned(scope, pattern.prefix)}`
+  // An admin who lets another stack use the volume does not take it from its own stack.
+  const isInvited = (other = ''): boolean =>
+    pattern.isFixed &&
+    records.some(isOwn) &&
+    view.byName('stack', other)?.exceptions.volumes?.includes(pattern.prefix) === true
+  // An external volume could hold any data, and so could one that existed before the stack declared it.
+  const isUnknown = stackIn(VolumeOptions) !== stack || (records.length > 0 && !records.some(isOwn))
   const isForeign =
-    records.some((volume) => hasForeignData(volume, stack)) ||
-    namesakes.some((use) => use.stack !== stack && !isOutsideReader(use.mount, stack))
-  if (isForeign)
-    return { rule: 'foreign-volume', does: isOwnName ? `${mounts}, which has data from outside its stack` : badName }
+    (!isOwnName && isUnknown) ||
+    records.some((volume) => hasForeignOrigin(view, volume, stack) || hasForeignWriter(volume, stack, isInvited)) ||
+    namesakes.some((use) => use.stack !== stack && !isInvited(use.stack) && !isOutsideReader(use.mount, stack))
+  if (isForeign && !isAllowed) {
+    const does = isOwnName ? `${mounts}, which has data from outside its stack` : badName
+    return { rule: 'foreign-volume', does, flag }
+  }
   const drivers = namesakes.map((use) => use.mount.VolumeOptions?.DriverConfig).filter((driver) => !isPlain(driver))
   const hadOptions = `${mounts}, which was created with a driver or options`
   if (records.some(({ storage }) => storage === 'fixed') || !drivers.every(isRemote))
     return { rule: 'volume-driver', does: hadOptions }
   if (drivers.length > 0 && isPlain(VolumeOptions?.DriverConfig)) return { rule: 'remote-volume', does: hadOptions }
-  return isOwnName ? undefined : { rule: 'name', does: badName }
+  return isOwnName || isAllowed ? undefined : { rule: 'name', does: badName, flag }
 }
 
 function usesOf(service: Service): readonly Use[] {
@@ -162,15 +178,17 @@ function isOutsideReader({ ReadOnly, VolumeOptions }: MountSpec, stack: string):
   return ReadOnly === true && (stackIn(VolumeOptions) ?? stack) === stack
 }
 
-/**
- * Whether the volume has data of another stack. A slot's claim outlasts its service, so the data of a removed stack still belongs to that
- * stack.
- */
-function hasForeignData({ spec, slots, guest }: Volume, stack: string): boolean {
-  const isOutside = (claim: Pick<VolumeSlot, 'service' | 'stack'>): boolean =>
-    claim.stack === undefined ? !claim.service.startsWith(`${stack}_`) : claim.stack !== stack
-  const isOfCompose = spec.Labels['com.docker.compose.project'] !== undefined
-  return (
-    (stackIn(spec) ?? (isOfCompose ? '' : stack)) !== stack || [...slots, ...(guest ? [guest] : [])].some(isOutside)
+/** Whether another stack has created the volume or was given it, or Compose has created it and no admin has given it to this stack. */
+function hasForeignOrigin(view: StoreView, volume: Volume, stack: string): boolean {
+  const isOfCompose = volume.spec.Labels[COMPOSE_PROJECT_LABEL] !== undefined
+  return (stackIn(volume.spec) ?? volumeOwner(view, volume) ?? (isOfCompose ? '' : stack)) !== stack
+}
+
+/** A slot's claim outlasts its service, so the data of a removed stack still belongs to that stack. */
+function hasForeignWriter({ slots, guest }: Volume, stack: string, isInvited: (other: string) => boolean): boolean {
+  return [...slots, ...(guest ? [guest] : [])].some((claim) =>
+    claim.stack === undefined
+      ? !claim.service.startsWith(`${stack}_`)
+      : claim.stack !== stack && !isInvited(claim.stack),
   )
 }
