@@ -10,6 +10,7 @@ import { PROJECT_PATH_LABEL } from '../api/stacks/project-files.ts'
 import {
   ANY_STACK,
   type BaseObject,
+  outlivesStack,
   type PlannedAction,
   STACK_IMAGE_LABEL,
   STACK_LABEL,
@@ -26,6 +27,7 @@ import {
 import { storedServiceSpec } from '../api/validation/defaults.ts'
 import { integerOf } from '../lib/encoding/exact-json.ts'
 import { compareText } from '../lib/text/compare-text.ts'
+import { isExternal, planExternalMarks } from './external-marks.ts'
 
 /** Used in place of the id of an object that is not created yet. */
 const NEW_ID = 'new'
@@ -95,6 +97,8 @@ export function planStack(stack: string, wanted: WantedStack, current: CurrentSt
       }),
     ),
     ...wanted.Networks.map((network) => planNetwork(network, current.networks)),
+    ...planExternalMarks('secret', stack, wanted, current.secrets, secrets.kept),
+    ...planExternalMarks('config', stack, wanted, current.configs, configs.kept),
     ...secrets.actions,
     ...configs.actions,
     ...services.map(({ action }) => action),
@@ -259,6 +263,8 @@ function planRemovals(
   return current
     .filter(({ ID, Labels: labels, Name }) => {
       if (!isOf(labels, stack) || kept.has(ID) || used.has(ID)) return false
+      // An object that has been external stays until its label is gone.
+      if (outlivesStack(labels) || isExternal(kind, wanted, { Name, Labels: labels ?? {} })) return false
       const isProjectFile = stack !== ANY_STACK && labels?.[PROJECT_PATH_LABEL] !== undefined
       return wanted.Prune || isProjectFile || names.has(labels?.[VERSION_OF_LABEL] ?? Name)
     })

@@ -247,7 +247,7 @@ configs: {sorry: {file: ./sorry}}`
 
 for (const name of ['myshop_staff', 'staff']) {
   t.test(`without its file, up goes on with the secret ${name} that a user has made`, async (t) => {
-    const { up, run, write, store } = await project(t, { 'compose.yaml': ROUTED, elsewhere: ANN })
+    const { up, run } = await project(t, { 'compose.yaml': ROUTED, elsewhere: ANN })
     t.match(await up(), { exitCode: 1, stderr: /secret not found: staff\n.*open \S+\/staff: no such file/ })
     t.match(await up('db'), { exitCode: 0, stderr: /^$/ }, 'a service without the route needs neither')
     await run('secret', 'create', name, 'elsewhere')
@@ -256,20 +256,16 @@ for (const name of ['myshop_staff', 'staff']) {
       stderr:
         /^\S+ open \S+\/staff: no such file or directory, so the secret myshop_staff is neither created nor renewed$/m,
     })
-    for (const staff of [ANN, BOB]) {
-      write({ staff, sorry: 'soon' })
-      const { exitCode, stderr } = await up()
-      t.same([exitCode, stderr.includes('no such file')], [0, false])
-      t.ok(store.list('secret').some(({ spec }) => spec.Name?.startsWith('myshop_staff') && spec.Data === btoa(staff)))
-    }
-    rmSync('staff')
-    t.match(await up('--prune'), { exitCode: 0 })
-    t.ok(
-      store.list('secret').some(({ spec }) => spec.Data === btoa(BOB)),
-      'pruning spares what the route reads',
-    )
   })
 }
+
+t.test('pruning spares what a route reads when its file is gone', async (t) => {
+  const { up, store } = await project(t, { 'compose.yaml': ROUTED, staff: BOB, sorry: 'soon' })
+  await up()
+  rmSync('staff')
+  t.match(await up('--prune'), { exitCode: 0 })
+  t.ok(store.byName('secret', 'myshop_staff'))
+})
 
 t.test('up needs the file of a route’s secret if a service mounts that secret too', async (t) => {
   const text = ROUTED.replace('db: {', 'db: {secrets: [staff], ')

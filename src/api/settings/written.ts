@@ -9,7 +9,7 @@ import {
   PROJECT_NODE_LABEL,
   PROJECT_PATH_LABEL,
 } from '../stacks/project-files.ts'
-import { SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stacks/stack-plan.ts'
+import { BY_HAND_LABEL, OUTLIVES_LABEL, SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stacks/stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
 import { rowMaker, type Scope, type Setting } from './setting.ts'
 
@@ -44,6 +44,24 @@ export const WRITTEN: readonly Setting[] = [
     scopes: ['secret', 'config'],
     help: 'the other stacks that declare it with the same name and contents',
     format: ANY_TEXT,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: OUTLIVES_LABEL,
+    scopes: ['secret', 'config'],
+    help: 'that it stays when its stack is pruned or removed, because a deployment has called it external',
+    format: ANY_TEXT,
+    level: LEVELS.stopTimes,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: BY_HAND_LABEL,
+    scopes: ['secret', 'config'],
+    help: 'that `secret create` or `config create` has made it, although it has the label of a stack',
+    format: ANY_TEXT,
+    level: LEVELS.stopTimes,
     role: 'deployer',
     writer: 'swarmctl',
   }),

@@ -14,6 +14,14 @@ export const STACK_IMAGE_LABEL = 'com.docker.stack.image'
 export const VERSION_OF_LABEL = 'io.swarmctl.version-of'
 /** Lists the other stacks that declare a secret or config with the same name and contents, separated by commas. */
 export const SHARED_WITH_LABEL = 'io.swarmctl.shared-with'
+/** On a secret or config with the label of a stack whose files call it external. Neither a clean-up nor the stack's removal deletes it. */
+export const OUTLIVES_LABEL = 'io.swarmctl.outlives-stack'
+/** On a secret or config with the label of a stack that `secret create` or `config create` has made, and not a deployment. */
+export const BY_HAND_LABEL = 'io.swarmctl.by-hand'
+
+export function outlivesStack(labels: Labels | undefined): boolean {
+  return labels?.[OUTLIVES_LABEL] !== undefined
+}
 
 export function sharersOf(labels: Labels | undefined): readonly string[] {
   return labels?.[SHARED_WITH_LABEL]?.split(',').filter(Boolean) ?? []
@@ -65,11 +73,18 @@ export interface WantedService {
   readonly ContainerName?: string
 }
 
+export interface ExternalNames {
+  readonly Secrets: readonly string[]
+  readonly Configs: readonly string[]
+}
+
 export interface WantedStack {
   readonly Networks: readonly WantedNetwork[]
   readonly Secrets: readonly WantedPayload[]
   readonly Configs: readonly WantedPayload[]
   readonly Services: readonly WantedService[]
+  /** The names of the secrets and configs that the files call external. With this field, the plan updates their OUTLIVES_LABEL. */
+  readonly External?: ExternalNames
   /** whether to remove objects of the stack that are not listed here */
   readonly Prune: boolean
   /** as `DeployRequest.StartEnded` */
@@ -93,7 +108,7 @@ export interface PlannedAction {
   readonly From?: string
   /** for secrets and configs: the name in the Compose file; `Name` may have a version number at its end */
   readonly Base?: string
-  /** for an update of a shared secret or config: all its labels, including those that are not in the Compose file */
+  /** for an update of a shared or external secret or config: all its labels, including those that are not in the Compose file */
   readonly Labels?: Labels
   readonly Changes: readonly FieldChange[]
   /** for services: how many running tasks are replaced or stopped */

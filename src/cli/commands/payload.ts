@@ -1,6 +1,8 @@
 // The commands of `swarmctl secret` and `swarmctl config`, which differ only in details.
 
+import { LEVELS } from '../../api/feature-levels.ts'
 import type { SecretJson } from '../../api/responses/docker-json.ts'
+import { BY_HAND_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { jsonItems } from '../../lib/encoding/json-items.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileStart, readStreamStart } from '../../lib/files/read-file.ts'
@@ -26,6 +28,7 @@ import { joinLabels, type Listing, printListing, row } from '../output/listing.t
 import type { StructShape } from '../output/shapes/shape.ts'
 import { configShape, secretShape } from '../output/shapes/swarm.ts'
 import { refuseFormatAfterPretty, removeAll, warnAboutLabels } from './shared.ts'
+import { featureLevel } from './stack/feature-level.ts'
 
 export interface PayloadKind {
   readonly kind: 'secret' | 'config'
@@ -138,9 +141,12 @@ async function create(kind: PayloadKind, context: Context, flags: Flags, operand
   if (driver === '' && file === undefined) throw new CliError('secret file is required')
   const data = file === undefined ? undefined : await readOrExplain(kind, context, file)
   const client = await context.client()
+  const labels = keyValues(flags.list('label'))
+  // With the label of a stack, the object would look like one from that stack's files, which `up` replaces.
+  const isMarked = STACK_LABEL in labels && (await featureLevel(client)) >= LEVELS.stopTimes
   const body = {
     Name: name,
-    Labels: keyValues(flags.list('label')),
+    Labels: { ...labels, ...(isMarked && { [BY_HAND_LABEL]: 'true' }) },
     ...(data ? { Data: data.toString('base64') } : {}),
     ...(driver === '' ? {} : { Driver: { Name: driver } }),
     ...(template === '' ? {} : { Templating: { Name: template } }),

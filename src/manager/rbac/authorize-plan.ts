@@ -69,6 +69,7 @@ export function wantedObjects(
       const sent = withKept(resolvedSpec(view, services.get(Name)!, payloadOf), Kept)
       return { kind, spec: storedServiceSpec(withHiddenValues(sent, view.get(kind, ID)?.spec, rights), Name) }
     }
+    if (Base === '') return { kind, spec: { Name, Labels: Labels ?? {} } }
     const { Digest: _digest, ...payload } = payloads[kind].get(Base)!
     return { kind, spec: { ...payload, Name, Labels: Labels ?? payloadLabels(payload, Name) } }
   }

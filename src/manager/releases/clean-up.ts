@@ -5,7 +5,13 @@ import { LIMITS } from '../../api/limits.ts'
 import type { Release } from '../../api/objects.ts'
 import type { CleanedObject } from '../../api/releases/records.ts'
 import { PROJECT_PATH_LABEL } from '../../api/stacks/project-files.ts'
-import { STACK_LABEL, type StackPlan, VERSION_OF_LABEL, type WantedStack } from '../../api/stacks/stack-plan.ts'
+import {
+  outlivesStack,
+  STACK_LABEL,
+  type StackPlan,
+  VERSION_OF_LABEL,
+  type WantedStack,
+} from '../../api/stacks/stack-plan.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -35,7 +41,7 @@ export function surplusObjects(view: StoreView, wanted: WantedStack, { Stack, Ac
     ...wanted.Configs.map(({ Name }) => `config/${Name}`),
   ])
   return KINDS.flatMap((kind): readonly StackObject[] => view.list(kind))
-    .filter(({ id, spec }) => spec.Labels?.[STACK_LABEL] === Stack && !stays.has(id))
+    .filter(({ id, spec }) => spec.Labels?.[STACK_LABEL] === Stack && !stays.has(id) && !outlivesStack(spec.Labels))
     .filter(
       ({ kind, spec }) =>
         wanted.Prune ||
@@ -89,6 +95,8 @@ export function nextRemovals(
     if (!isWaiting(entry) || removals.length >= REMOVALS_PER_TRANSACTION) return [entry]
     const object = view.get(entry.kind, entry.id)
     if (object?.spec.Labels?.[STACK_LABEL] !== stack || needed.has(object.id)) return []
+    // A later deployment that makes no release may have called it external.
+    if (outlivesStack(object.spec.Labels)) return []
     try {
       requireRemovable(view, asker(), object)
     } catch (error) {

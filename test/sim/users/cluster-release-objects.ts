@@ -1,9 +1,10 @@
 // The config that pipelines send with their releases, in a new version for each image of `web`. After a live release nothing unused may be
-// left, and nothing may be removed that a service or a kept release uses.
+// left, and nothing may be removed that a service or a kept release uses, or that a deployment has called external.
 
+import type { Config } from '../../../src/api/objects.ts'
 import type { DeployRequest, ReleasedService } from '../../../src/api/releases/json.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
+import { OUTLIVES_LABEL, STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { withReferences } from '../../../src/planner/plan-stack.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'
@@ -22,10 +23,16 @@ export function withConfig(view: StoreView, request: DeployRequest): DeployReque
   // A real plan is older than its request, and so lacks the objects of a deployment that the leader is storing right now.
   const plannedAt = view.releasesOf(STACK).at(-1)?.baseIndex ?? 0
   const others = view.list('config').filter(({ spec }) => spec.Labels?.[STACK_LABEL] === STACK && spec.Name !== Name)
+  // One old version becomes external, and stays in the list to clean up, as in the request of an older client.
+  const external = others.length > 2 && !others.some(isExternal) ? others.slice(0, 1) : []
+  const marks = external.map(({ spec: { Name = '', Labels }, meta }) => ({
+    Spec: { Name, Labels: { ...Labels, [OUTLIVES_LABEL]: 'true' } },
+    Version: meta.version,
+  }))
   return {
     ...request,
     Services: request.Services.map((service) => (service === web ? using : service)),
-    Configs: id ? [] : [{ Spec: { Name, Labels: { [STACK_LABEL]: STACK }, Data: btoa(Name) } }],
+    Configs: [...marks, ...(id ? [] : [{ Spec: { Name, Labels: { [STACK_LABEL]: STACK }, Data: btoa(Name) } }])],
     CleanUp: others.filter(({ meta }) => meta.version <= plannedAt).map((config) => config.id),
   }
 }
@@ -38,9 +45,10 @@ export class ObjectWatch {
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
     cluster.observers.add(({ old, new: next }, view) => {
+      if (next?.kind === 'config' && isExternal(next)) cluster.mark('releases: a config becomes external')
       if (old?.kind !== 'config' || next || old.spec.Labels?.[STACK_LABEL] !== STACK) return
       cluster.mark('releases: a config is removed')
-      if (usedConfigs(view).has(old.id))
+      if (usedConfigs(view).has(old.id) || isExternal(old))
         throw new ClusterViolation('a kept release can be restored', `the config ${old.spec.Name} is removed`)
     })
   }
@@ -56,9 +64,13 @@ export class ObjectWatch {
     if (!view || newest?.state !== 'live') return []
     const used = usedConfigs(view)
     return (this.#asked.get(newest.id) ?? [])
-      .filter((id) => view.get('config', id) && !used.has(id))
+      .filter((id) => view.get('config', id) && !used.has(id) && !isExternal(view.get('config', id)!))
       .map((id) => `release ${newest.number} has left the unused config ${id}`)
   }
+}
+
+function isExternal({ spec }: Config): boolean {
+  return spec.Labels?.[OUTLIVES_LABEL] !== undefined
 }
 
 function usedConfigs(view: StoreView): ReadonlySet<string | undefined> {

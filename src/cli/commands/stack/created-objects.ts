@@ -127,7 +127,9 @@ export function announceObject(
  * The spec of the secret or config that a planned action refers to. Its name in the cluster (`Name`) can differ from the wanted name
  * (`Base`); a label then records the wanted name.
  */
-export function payloadSpec(desired: DesiredStack, { Kind, Name, Base = '', Labels }: PlannedAction): SecretSpec {
+export function payloadSpec(desired: DesiredStack, { Kind, Name, Base, Labels }: PlannedAction): SecretSpec {
+  // Only the labels of an external object change.
+  if (Base === undefined) return { Name, Labels: Labels ?? {} }
   const spec = (Kind === 'secret' ? desired.secrets : desired.configs).find((one) => one.Name === Base)
   if (!spec) throw new Error(`the plan has a ${Kind} ${Name} that nobody wants`)
   return { ...spec, Name, Labels: Labels ?? payloadLabels({ ...spec, Name: Base }, Name) }

@@ -9,6 +9,7 @@ import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { externalHost } from '../../../api/services/external-host.ts'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../api/spec.ts'
 import {
+  type ExternalNames,
   STACK_IMAGE_LABEL,
   type WantedPayload,
   type WantedService,
@@ -35,6 +36,8 @@ export interface DesiredStack {
   readonly networks: StackNetworks
   readonly secrets: readonly SecretSpec[]
   readonly configs: readonly ConfigSpec[]
+  /** undefined if the objects are not from Compose files */
+  readonly external?: ExternalNames
   /** Sorted by name. */
   readonly services: readonly WantedService[]
   readonly prune: boolean
@@ -84,11 +87,16 @@ export function desiredStack(
     networks,
     secrets,
     configs,
+    external: { Secrets: externalNames(compose.secrets), Configs: externalNames(compose.configs) },
     services,
     prune,
     ...(releaseSetting(compose, 'rollback_on_failure') && { rollsBackOnFailure: true }),
   }
   return only.length === 0 ? desired : withNeededPayloads(stack, desired)
+}
+
+function externalNames(objects: ComposeModel['secrets']): readonly string[] {
+  return [...objects].flatMap(([key, { external, name }]) => (external ? name || key : []))
 }
 
 /** Keeps only the secrets and configs that the services mount, or that their route labels name. */
@@ -254,6 +262,7 @@ export function wantedStack({
   networks,
   secrets,
   configs,
+  external,
   services,
   prune,
   startsEnded,
@@ -262,6 +271,7 @@ export function wantedStack({
     Networks: networks.own,
     Secrets: secrets.map((spec) => ({ ...withoutContents(spec), ...(spec.Driver ? { Driver: spec.Driver } : {}) })),
     Configs: configs.map(withoutContents),
+    ...(external && { External: external }),
     Services: services,
     Prune: prune,
     ...(startsEnded && { StartEnded: true }),

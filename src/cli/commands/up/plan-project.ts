@@ -24,6 +24,7 @@ import { withDeployedHabits } from './compose-habits.ts'
 import { type ContainerNames, containerNamesIn, withContainerNames } from './container-names.ts'
 import { clusterVolumes, deployedProject } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
+import { keepingHandMade } from './hand-made-objects.ts'
 import {
   type Installation,
   otherNameWarnings,
@@ -156,7 +157,14 @@ export async function planProject(
     ...{ stack, mode: choice.builds, isDryRun, selected, current, behind },
     exists: (image) => imageExists(context, image, role === undefined),
   })
-  const { model, unread } = withReadableRouteFiles(stack, builds.model, selected)
+  const { model: readable, unread } = withReadableRouteFiles(stack, builds.model, selected)
+  const { model, notes } = await keepingHandMade(client, readable, {
+    stack,
+    selected,
+    current,
+    isAdmin: role === undefined,
+  })
+  if (!choice.isForEdits && !choice.isOneOff) for (const text of notes) context.stderr.write(`${text}\n`)
   const exposed = exposedBy(stack, model)
   const containerNames = containerNamesIn(stack, model)
   const isWhole = selected.length === model.services.size

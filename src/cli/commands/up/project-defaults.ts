@@ -71,10 +71,11 @@ function withLiteralVariables(service: ServiceModel): ServiceModel {
   return { ...escaped(service), ...(service.pre_start && { pre_start: service.pre_start.map(escaped) }) }
 }
 
+/** External ones stay, so that the deployment knows not to remove them. */
 function used(
   objects: ReadonlyMap<string, FileObjectModel>,
   references: readonly { readonly source?: string | undefined }[],
 ): ReadonlyMap<string, FileObjectModel> {
   const names = new Set(references.map(({ source }) => source))
-  return new Map([...objects].filter(([key]) => names.has(key)))
+  return new Map([...objects].filter(([key, { external }]) => external || names.has(key)))
 }

@@ -1,6 +1,7 @@
 // Plans the deployment of a stack: which of its objects exist already, and which services an update would restart.
 
 import { createHash } from 'node:crypto'
+import { hasFeature } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { databaseLabelProblem, serviceLabelProblem, volumeLabelProblem } from '../../../api/label-checks.ts'
 import { socketRoleProblem } from '../../../api/mounts/socket-checks.ts'
@@ -79,7 +80,9 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     standsFor: external.get(object.id),
   })
   const replaced = new Set<string>()
-  const plan = planStack(stack, wanted, {
+  // An older leader would refuse the label of external objects.
+  const { External: _names, ...unmarked } = wanted
+  const plan = planStack(stack, hasFeature(view.cluster(), 'stopTimes') ? wanted : unmarked, {
     networks: view
       .list('network')
       .filter((network) => isOwn(network) || wantedNetworks.has(network.spec.Name ?? ''))

@@ -1,7 +1,13 @@
 // Decodes requests to plan a stack.
 
-import type { WantedNetwork, WantedPayload, WantedService, WantedStack } from '../../../../api/stacks/stack-plan.ts'
-import { always, flag, labels, list, object, text } from '../../../../api/validation/decode.ts'
+import type {
+  ExternalNames,
+  WantedNetwork,
+  WantedPayload,
+  WantedService,
+  WantedStack,
+} from '../../../../api/stacks/stack-plan.ts'
+import { always, flag, labels, list, object, text, texts } from '../../../../api/validation/decode.ts'
 import {
   configReference,
   driver,
@@ -46,6 +52,7 @@ export const wantedStackDecoder = object<WantedStack>({
   Secrets: always(list(payload), []),
   Configs: always(list(payload), []),
   Services: always(list(service), []),
+  External: object<ExternalNames>({ Secrets: always(texts, []), Configs: always(texts, []) }),
   Prune: always(flag, false),
   StartEnded: flag,
 })

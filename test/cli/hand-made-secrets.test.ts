@@ -1,0 +1,121 @@
+// `up` and the secrets and configs of routes that somebody has created by hand.
+
+import t, { type Test } from 'tap'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { chooseVersion, usesIn } from '../../src/manager/http/route-objects.ts'
+import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
+import { ANN } from '../support/htpasswd.ts'
+import { quick, servedProject } from './served-project.ts'
+
+const HTTP = 'io.swarmctl.http'
+const SAMPLE = ANN.replace('ann', 'sample')
+const KEPT = { exitCode: 0, said: /the route keeps the \w+ \w*staff, which was created by hand/ }
+const BASIC = { [`${HTTP}.basic-auth`]: 'staff' }
+
+interface Shape {
+  readonly labels?: object
+  readonly kind?: 'secret' | 'config'
+  readonly object?: object
+  readonly others?: object
+}
+
+async function shop(t: Test) {
+  const project = await servedProject(t)
+  const { store, compose, write } = project
+  const declare = ({ labels = BASIC, kind = 'secret', object = { file: './staff' }, others }: Shape = {}): void =>
+    compose({
+      services: { web: quick({ deploy: { labels: { [HTTP]: 'shop.test', ...labels } } }), ...others },
+      [`${kind}s`]: { staff: object },
+    })
+  declare()
+  write('staff', SAMPLE)
+  const read = (service = 'shop_web'): string => {
+    const { spec } = store.byName('service', service)!
+    return atob(chooseVersion(store, spec, usesIn(store, spec)[0]!).used?.spec.Data ?? '')
+  }
+  return { ...project, declare, read }
+}
+
+for (const made of ['staff', 'shop_staff', `-l ${STACK_LABEL}=shop shop_staff`])
+  t.test(`up keeps the users of "secret create ${made}", until the user switches as it says`, async (t) => {
+    const { run, up, read, declare, write } = await shop(t)
+    await run(`secret create ${made} -`, ANN)
+    const plan = await up('--dry-run')
+    t.match(plan, KEPT)
+    t.notMatch(plan.said, /^[+~] secret \S+ +contents|^\+ secret/m)
+    for (const flags of ['', '--prune', 'web']) t.match([await up(flags), read()], [KEPT, ANN])
+    await run('down -f FILE')
+    const again = await up()
+    t.match([again, read()], [KEPT, ANN], 'after down')
+    const [, name, label] = /give it "name: (\S+)", and put (\S+) into the route's label/.exec(again.said)!
+    declare({ labels: { [`${HTTP}.basic-auth`]: label }, object: { file: './staff', name } })
+    t.same([(await up()).said.includes('by hand'), read()], [false, SAMPLE])
+    write('staff', ANN)
+    t.match([await up(), read()], [{ exitCode: 0 }, ANN])
+  })
+
+t.test('up keeps whatever else a route reads', async (t) => {
+  const pair = (seed: number) => {
+    const then = { nowMs: Date.UTC(2026, 0), random: new SeededRandom(seed) }
+    return newHostCertificate(newWebRoot('own', then), 'shop.test', then)
+  }
+  const [real, sample] = [pair(1), pair(2)]
+  for (const [option, kind, more, own, file] of [
+    ['certificate', 'secret', {}, real.certPem + real.keyPem, sample.certPem + sample.keyPem],
+    ['acme.eab', 'secret', { [`${HTTP}.acme`]: 'https://acme.test/dir' }, `ann:${'k'.repeat(43)}`, 'fill this in'],
+    ['tls-ca', 'config', { [`${HTTP}.protocol`]: 'https' }, real.certPem, sample.certPem],
+    ['maintenance-page', 'config', { [`${HTTP}.maintenance`]: 'true' }, 'soon', 'sample'],
+  ] as const) {
+    const { run, up, read, declare, write } = await shop(t)
+    await run(`${kind} create staff -`, own)
+    write('staff', file)
+    declare({ kind, labels: { ...more, [`${HTTP}.${option}`]: 'staff' } })
+    t.match(await up(), KEPT, option)
+    t.equal(read(), own)
+  }
+})
+
+t.test('a container gets the file, and the route keeps its users', async (t) => {
+  const { run, up, read, declare, store } = await shop(t)
+  await run('secret create staff -', ANN)
+  await up()
+  declare({ others: { app: quick({ secrets: ['staff'] }) } })
+  t.match([await up('app'), read()], [KEPT, ANN])
+  const { SecretID = '', File } = store.byName('service', 'shop_app')!.spec.TaskTemplate!.ContainerSpec!.Secrets![0]!
+  t.same([File?.Name, store.get('secret', SecretID)?.spec.Data], ['staff', btoa(SAMPLE)])
+})
+
+t.test('the route of a service outside the project keeps its users too', async (t) => {
+  const { run, up, read, compose } = await shop(t)
+  await run('secret create staff -', ANN)
+  await run(`service create -d --no-resolve-image --name blog -l ${HTTP}=b.test -l ${HTTP}.basic-auth=staff ok`)
+  compose({ services: { app: quick({ secrets: ['staff'] }) }, secrets: { staff: { file: './staff', name: 'staff' } } })
+  t.match([await up(), read('blog')], [KEPT, ANN])
+})
+
+t.test('a deployer, who does not see the secret, keeps it too', async (t) => {
+  const { run, up, upAsCi, read, declare } = await shop(t)
+  await run('secret create staff -', ANN)
+  await run('stack allow shop --host shop.test')
+  await up()
+  declare({ labels: { ...BASIC, version: '2' } })
+  t.match([await upAsCi(), read()], [KEPT, ANN])
+  await run('--as ci down -f FILE')
+  t.match(await upAsCi(), { exitCode: 1, said: /rule route/ })
+})
+
+for (const name of ['staff', 'shop_staff'])
+  t.test(`up warns if the file has replaced ${name} already, and names the way back`, async (t) => {
+    const { run, up, read, write } = await shop(t)
+    await run(`secret create ${name} -`, ANN)
+    await run('stack deploy -q --resolve-image never -c FILE shop')
+    write('staff', `${SAMPLE}\n`)
+    t.match(await up(), {
+      exitCode: 0,
+      said: new RegExp(`WARNING: .* not ${name}, which was created by hand. .* down`),
+    })
+    t.equal(read(), `${SAMPLE}\n`, 'a user who has left the file loses access')
+    await run('down -f FILE')
+    t.match([await up(), read()], [KEPT, ANN])
+  })
