@@ -37,7 +37,7 @@ for (const [deploy, remove] of [
     const { declare, run, names } = await shop(t)
     declare('external')
     t.match(await run(deploy), OK)
-    t.match(await run(remove), { exitCode: 0, said: /Leaving secret shop_key, which is external/ })
+    t.match(await run(remove), OK)
     t.same(names(), BOTH)
     t.match(await run(deploy), OK)
   })

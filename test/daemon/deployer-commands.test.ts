@@ -161,7 +161,7 @@ quickTest('case 19, 24: an exception that is malformed or would give the node aw
       )
   t.match(
     (await api.admin.swarmctl('stack', 'allow', 'shop')).stderr,
-    'name a network, host, port, folder, secret or config',
+    'name a network, host, port, folder, volume, secret or config',
   )
   t.match((await api.admin.swarmctl('stack', 'allow', '*', '--port', '80')).stderr, 'invalid stack name')
   const Ports = Array.from({ length: LIMITS.stackExceptions + 1 }, (_, at) => String(at + 1))

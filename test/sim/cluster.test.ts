@@ -68,7 +68,7 @@ const QUICK: Readonly<Record<string, Case>> = {
   'users stay within their rights and every change has one record, through elections and restores': {
     simulate: SIMULATORS.rbac,
     seeds: [1],
-    reaches: ['rbac: a change by a restricted deployer', 'audit: a record is trimmed'],
+    reaches: ['rbac: a change by a restricted deployer', 'rbac: a volume has an owner', 'audit: a record is trimmed'],
   },
   'a stored cause is true, complete and without secrets': {
     simulate: causes,

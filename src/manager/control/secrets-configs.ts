@@ -2,6 +2,7 @@
 
 import type { Config, ObjectsByKind, Secret } from '../../api/objects.ts'
 import type { ConfigSpec, SecretSpec } from '../../api/spec.ts'
+import { outlivesStack, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { validateConfigSpec, validateSecretSpec } from '../../api/validation/object-checks.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
@@ -84,14 +85,19 @@ export async function removeUnused(context: ControlContext, kind: Kind, input: s
 export const SECRET_FILTERS = ['names', 'name', 'id', 'label']
 export const CONFIG_FILTERS = ['name', 'id', 'label']
 
-/** Lists the objects that match all label filters, and at least one of `names` (full name), `name` (name prefix) and `id`. */
+/**
+ * Lists the objects that match all label filters, and at least one of `names` (full name), `name` (name prefix) and `id`. The objects of a
+ * stack do not include its external ones, because every client removes a stack by deleting what this filter finds.
+ */
 export function listSecretsOrConfigs<K extends Kind>(
   view: StoreView,
   kind: K,
   filters: Filters,
 ): readonly ObjectsByKind[K][] {
   const identityFilters = ['names', 'name', 'id'].filter((name) => filters.has(name))
+  const isOfStack = (filters.get('label') ?? []).some((label) => label.startsWith(`${STACK_LABEL}=`))
   return view.list(kind).filter((object) => {
+    if (isOfStack && outlivesStack(object.spec.Labels)) return false
     const name = object.spec.Name ?? ''
     const meant =
       identityFilters.length === 0 ||

@@ -1,12 +1,12 @@
 // A node may have a volume with options such as `o=bind` that managers know nothing about, for example one that was created manually. So
 // managers record which volumes a deployer has added to a service, and the worker refuses to mount one that has a driver or options.
-// The other volumes of a service are those that an admin has deployed (volume-owner.ts).
+// The other volumes of a service are those that an admin has deployed (rules/volume-owner.ts).
 
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import type { Service } from '../../api/objects.ts'
 import type { Rights } from '../../api/rbac/rights.ts'
 import type { MountSpec, ServiceSpec } from '../../api/spec.ts'
-import { stackIn } from './rules/stack-names.ts'
+import { isDeclared } from './rules/volume-owner.ts'
 
 /** The `plainVolumes` field for a service that gets this spec. A volume stays listed as long as a rollback could mount it again. */
 export function plainVolumes(
@@ -26,9 +26,4 @@ export function plainVolumes(
   const added =
     role === 'admin' ? [] : namedVolumes(spec).flatMap((mount) => (isKnown(mount) ? [] : (mount.Source ?? '')))
   return current?.plainVolumes || added.length > 0 ? { plainVolumes: [...new Set([...kept, ...added])] } : {}
-}
-
-/** A stack file labels the volumes that it defines. An external volume has no such label. */
-export function isDeclared({ VolumeOptions }: MountSpec, spec: ServiceSpec): boolean {
-  return stackIn(spec) !== undefined && stackIn(VolumeOptions) === stackIn(spec)
 }

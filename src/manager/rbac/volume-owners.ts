@@ -6,7 +6,7 @@ import type { Volume } from '../../api/objects.ts'
 import type { Controller, Decision } from '../loop/controller.ts'
 import { type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { stackIn } from './rules/stack-names.ts'
-import { volumeOwner } from './volume-owner.ts'
+import { volumeOwner } from './rules/volume-owner.ts'
 
 export class VolumeOwners implements Controller {
   readonly name = 'volume owners';

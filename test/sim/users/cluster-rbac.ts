@@ -6,6 +6,7 @@ import { userName } from '../../../src/api/cluster/audit.ts'
 import type { Caller } from '../../../src/api/rbac/caller.ts'
 import { type Action, may } from '../../../src/api/rbac/rights.ts'
 import type { UserSpecJson } from '../../../src/api/rbac/user-json.ts'
+import { VOLUME } from '../../../src/api/settings/volumes.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { asksForRetry } from '../../../src/daemon/api/http/call.ts'
@@ -129,7 +130,9 @@ export class RbacUsers {
   }
 
   #deployment(stack: string, port: number | undefined, volume: string | undefined): Intent {
-    const Name = `${stack}_${volume ?? this.#pick(['web', 'api'])}`
+    const Name = `${stack}_${this.#pick(volume ? [volume, `${volume}-tool`] : ['web', 'api'])}`
+    // The checks of data expect one service for each volume, so the others mount it without a task.
+    const mayRun = volume === undefined || Name === `${STACKS[0]}_${volume}`
     const Labels = { [STACK_LABEL]: this.#random.float() < 0.9 ? stack : this.#pick(STACKS) }
     const mount = {
       Type: 'volume',
@@ -139,9 +142,9 @@ export class RbacUsers {
     const Mounts = volume === undefined ? undefined : [{ ...mount, Source: volume }]
     const spec: ServiceSpec = {
       Name,
-      Labels,
+      Labels: { ...Labels, ...(Mounts && { [VOLUME.volumes.label]: 'stay' }) },
       TaskTemplate: { ContainerSpec: { Image: `good:${this.#random.below(3)}`, ...(Mounts && { Mounts }) } },
-      Mode: { Replicated: { Replicas: this.#random.below(2) } },
+      Mode: { Replicated: { Replicas: mayRun ? this.#random.below(2) : 0 } },
       EndpointSpec: { Ports: port === undefined ? [] : [{ PublishedPort: port, TargetPort: 80 }] },
     }
     const update = (change: (stored: ServiceSpec) => ServiceSpec) => async (context: ControlContext) => {
@@ -220,7 +223,7 @@ export class RbacUsers {
     const named = { id: request.id, caller, action: intent.action, request: `POST ${intent.text}` }
     const audited = auditedProposer(marked, { request: named, view, clock })
     const proposer = rights.role === 'admin' ? audited : guardedProposer(audited, view, caller, clock)
-    return { ...context, view: visibleView(view, rights), proposer, objectId: request.id, removal }
+    return { ...context, view: visibleView(view, rights), proposer, rights, objectId: request.id, removal }
   }
 
   /** Sometimes a former leader that does not know of its loss yet. */

@@ -2,7 +2,7 @@
 // that the same stack can be deployed again at once.
 
 import type { SecretJson } from '../../../api/responses/docker-json.ts'
-import { outlivesStack, STACK_LABEL, sharersOf, withSharers } from '../../../api/stacks/stack-plan.ts'
+import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stacks/stack-plan.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
@@ -115,7 +115,7 @@ export async function freeNames(client: ApiClient, networks: readonly Removal[])
 }
 
 /**
- * Hands each shared secret or config over to another stack that declares it, and leaves the external ones.
+ * Hands each shared secret or config over to another stack that declares it.
  * @returns the others, which are to be removed
  */
 export async function unshared(
@@ -134,8 +134,7 @@ export async function unshared(
     for (const stack of sharersOf(Labels)) if ((await stackServices(client, stack)).length > 0) heirs.push(stack)
     const [heir] = heirs
     if (heir === undefined) {
-      if (outlivesStack(Labels)) context.stdout.write(`Leaving ${kind} ${name}, which is external\n`)
-      else removals.push({ kind, id, name })
+      removals.push({ kind, id, name })
       continue
     }
     context.stdout.write(`Leaving ${kind} ${name} to stack ${heir}\n`)

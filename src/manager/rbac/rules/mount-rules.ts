@@ -7,11 +7,11 @@ import type { Driver, Labels, MountSpec, ServiceSpec } from '../../../api/spec.t
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
-import { COMPOSE_PROJECT_LABEL, volumeOwner } from '../volume-owner.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { type NamePattern, namePattern, ownsName, stackIn, whyNotOwned } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
+import { COMPOSE_PROJECT_LABEL, volumeOwner } from './volume-owner.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 
