@@ -6,6 +6,7 @@ import { userName } from '../../../src/api/cluster/audit.ts'
 import type { Caller } from '../../../src/api/rbac/caller.ts'
 import { type Action, may } from '../../../src/api/rbac/rights.ts'
 import type { UserSpecJson } from '../../../src/api/rbac/user-json.ts'
+import { VOLUME } from '../../../src/api/settings/volumes.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { asksForRetry } from '../../../src/daemon/api/http/call.ts'
@@ -26,6 +27,7 @@ import { visibleView } from '../../../src/manager/rbac/scoped-view.ts'
 import { userNamed } from '../../../src/manager/rbac/users.ts'
 import type { Proposer } from '../../../src/manager/store/types.ts'
 import { RbacWatch, type WatchedRequest } from '../checks/cluster-rbac-watch.ts'
+import { UNPREFIXED_VOLUMES } from '../checks/cluster-volume-owners.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import type { Requests } from './cluster-requests.ts'
@@ -76,7 +78,9 @@ export class RbacUsers {
     const serial = this.#random.float() < 0.9 ? serials.at(-1) : this.#pick(serials)
     const isTried = serial === undefined || this.#random.float() < 0.15
     const caller: Caller = isTried ? { ...LOCAL, as: name } : { ...LOCAL, identity: { kind: 'user', name, serial } }
-    this.#send(caller, this.#deployment(stack, this.#random.float() < 0.6 ? port : undefined))
+    const volume = this.#random.float() < 0.3 ? this.#pick(UNPREFIXED_VOLUMES) : undefined
+    const deployer = volume && this.#random.float() < 0.15 ? LOCAL : caller
+    this.#send(deployer, this.#deployment(stack, !volume && this.#random.float() < 0.6 ? port : undefined, volume))
   }
 
   #administration(name: string, stack: string, port: number): Intent {
@@ -101,10 +105,15 @@ export class RbacUsers {
         updateUser(context, LOCAL, { name, version: requireUser(context.view, name).meta.version }, spec),
       )
     }
-    const given = { ...NO_EXCEPTIONS, ports: [`${port}`] }
+    const volume = this.#random.float() < 0.3 ? this.#pick(UNPREFIXED_VOLUMES) : undefined
+    const given = { ...NO_EXCEPTIONS, ...(volume ? { volumes: [volume] } : { ports: [`${port}`] }) }
     const [verb, change] = drawn < 0.82 ? ['allow', allow] : ['disallow', disallow]
     const perform: Intent['perform'] = (context) => change(context, stack, given)
-    return { text: `stack ${verb} ${stack} --port ${port}`, action: 'administer', perform }
+    return {
+      text: `stack ${verb} ${stack} ${volume ? `--volume ${volume}` : `--port ${port}`}`,
+      action: 'administer',
+      perform,
+    }
   }
 
   #userSpec(Name: string): UserSpecJson {
@@ -120,13 +129,22 @@ export class RbacUsers {
     this.#serials.set(Name, [...(this.#serials.get(Name) ?? []), new X509Certificate(Certificate).serialNumber])
   }
 
-  #deployment(stack: string, port: number | undefined): Intent {
-    const Name = `${stack}_${this.#pick(['web', 'api'])}`
+  #deployment(stack: string, port: number | undefined, volume: string | undefined): Intent {
+    const Name = `${stack}_${this.#pick(volume ? [volume, `${volume}-tool`] : ['web', 'api'])}`
+    // The checks of data expect one service for each volume, so the others mount it without a task.
+    const mayRun = volume === undefined || Name === `${STACKS[0]}_${volume}`
+    const Labels = { [STACK_LABEL]: this.#random.float() < 0.9 ? stack : this.#pick(STACKS) }
+    const mount = {
+      Type: 'volume',
+      Target: '/data',
+      ...(this.#random.float() < 0.7 && { VolumeOptions: { Labels } }),
+    } as const
+    const Mounts = volume === undefined ? undefined : [{ ...mount, Source: volume }]
     const spec: ServiceSpec = {
       Name,
-      Labels: { [STACK_LABEL]: this.#random.float() < 0.9 ? stack : this.#pick(STACKS) },
-      TaskTemplate: { ContainerSpec: { Image: `good:${this.#random.below(3)}` } },
-      Mode: { Replicated: { Replicas: this.#random.below(2) } },
+      Labels: { ...Labels, ...(Mounts && { [VOLUME.volumes.label]: 'stay' }) },
+      TaskTemplate: { ContainerSpec: { Image: `good:${this.#random.below(3)}`, ...(Mounts && { Mounts }) } },
+      Mode: { Replicated: { Replicas: mayRun ? this.#random.below(2) : 0 } },
       EndpointSpec: { Ports: port === undefined ? [] : [{ PublishedPort: port, TargetPort: 80 }] },
     }
     const update = (change: (stored: ServiceSpec) => ServiceSpec) => async (context: ControlContext) => {
@@ -205,7 +223,7 @@ export class RbacUsers {
     const named = { id: request.id, caller, action: intent.action, request: `POST ${intent.text}` }
     const audited = auditedProposer(marked, { request: named, view, clock })
     const proposer = rights.role === 'admin' ? audited : guardedProposer(audited, view, caller, clock)
-    return { ...context, view: visibleView(view, rights), proposer, objectId: request.id, removal }
+    return { ...context, view: visibleView(view, rights), proposer, rights, objectId: request.id, removal }
   }
 
   /** Sometimes a former leader that does not know of its loss yet. */
