@@ -88,7 +88,10 @@ t.test('a folder counts as left out only while a service uses it', async (t) => 
   const r = await start(t)
   await r.c.write([{ kind: 'remove', objectKind: 'service', id: 'shop_web' }])
   await r.c.clock.advance(30_000)
-  t.same([leftOut(r.c.store, []), volumeTurn(r.c.store, RUN, folder(r), true)], [[], { kind: 'done' }])
+  t.same(
+    [leftOut(r.c.store, []), volumeTurn(r.c.store, RUN, folder(r), { forNodes: true, forMigration: true })],
+    [[], { kind: 'done' }],
+  )
   await r.c.create('shop_other', service([bind(PATH)]))
   await r.c.clock.advance(30_000)
   t.match(leftOut(r.c.store, []), [{ Name: PATH }])
@@ -103,7 +106,7 @@ t.test('a subfolder is stored as a part of its folder, and does not count as lef
 
 t.test('a folder is read together with its task’s volumes, and not by an older worker', async (t) => {
   const r = await start(t, service([bind(PATH), { Type: 'volume', Source: 'shop_db', Target: '/db' }], STORED))
-  const turn = () => volumeTurn(r.c.store, RUN, folder(r), true)
+  const turn = () => volumeTurn(r.c.store, RUN, folder(r), { forNodes: true, forMigration: true })
   t.match(turn(), { kind: 'store', group: { length: 2 } })
   await r.c.changeNode('n1', () => ({ olderLevel: 12 }))
   t.match(turn(), { kind: 'fail', reason: 'too old for backups of bind mounts' })

@@ -1,87 +1,18 @@
 // The leader's runs of backups, on the real store and controllers.
 
-import t, { type Test } from 'tap'
-import type { BackupRun } from '../../src/api/backups/records.ts'
-import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import t from 'tap'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
-import { BackupRunner } from '../../src/manager/backups/backup-runner.ts'
-import { migratedSince } from '../../src/manager/backups/migrated-since.ts'
 import { changeRepository, requireRepository } from '../../src/manager/backups/repository.ts'
-import { requestRun, runsJson } from '../../src/manager/control/backups/runs.ts'
-import { Links } from '../../src/manager/links/links.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
-import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
-import { aRepository } from '../support/objects.ts'
-import { LeaderLoops } from './support/leader-loops.ts'
-import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
-import { ScriptedNodes } from './support/scripted-nodes.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
+import { mounting, startBackups as start } from './support/backup-cluster.ts'
+import { after, shopJob, shopService } from './support/released-stack.ts'
 import { finishStep, runningStep, stepped } from './support/stepped-stack.ts'
-import { DATA, labelled, random, record, report } from './support/volume-cluster.ts'
+import { DATA, labelled, record, report } from './support/volume-cluster.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
-const SCHEDULE = 'io.swarmctl.backups.schedule'
-
-async function start(t: Test, schedule = 'never') {
-  const shop = await ReleasedStack.start(t)
-  const { cluster } = shop
-  const { store, clock } = cluster
-  const nodes = new ScriptedNodes(clock)
-  /** for each stored state: the migrations that are newer than a volume's snapshot */
-  const states: (readonly string[])[] = []
-  const busy = new Set<string>()
-  const hooks = { images: async (): Promise<unknown> => undefined }
-  const steps = {
-    images: () => hooks.images().then(() => ''),
-    state: async () => {
-      states.push(
-        store.list('volume').flatMap((one) => migratedSince(store, one, one.backup?.stored?.index ?? 0) ?? []),
-      )
-      return 'stored'
-    },
-  }
-  for (const { id } of store.list('node'))
-    await cluster.changeNode(id, ({ description }) => ({
-      description: { ...description, VolumeProblem: '', ResticProblem: '' },
-    }))
-  const own = store.cluster()!
-  await cluster.write([
-    updateTo({ ...own, volumesStay: true, spec: { ...own.spec, Labels: { [SCHEDULE]: schedule } } }),
-    { kind: 'create', object: aRepository({ servedUntilMs: clock.wallMs() }) },
-  ])
-  const shared = { ...cluster.context(random), commands: nodes, steps }
-  const others = { surveyor: { catchUp: async () => {} }, keeper: { isBusy: (id: string) => busy.has(id) } }
-  const loops = LeaderLoops.start(t, () => [new BackupRunner({ ...shared, ...others, links: new Links(shared) })])
-  const elect = (): void => loops.elect()
-  const run = (): BackupRun => requireRepository(store).run!
-  const ended = async (id: string): Promise<BackupRun> => {
-    await cluster.until(() => run()?.id === id && run().endedAt !== '', 'the end of the run', HOUR_MS)
-    return run()
-  }
-  const request = (): Promise<string> => shop.request(requestRun)
-  const addVolume = (nodeId: string, Name: string, given: Partial<Parameters<typeof newVolume>[1]> = {}) => {
-    const volume = {
-      spec: { Name, Labels: {} },
-      nodeId,
-      storage: 'plain',
-      presence: 'present',
-      stamp: nodeId + Name,
-    } as const
-    return cluster.write([{ kind: 'create', object: newVolume(`${nodeId}-${Name}`, { ...volume, ...given }) }])
-  }
-  const shown = (): readonly string[] =>
-    runsJson(store).Run!.Volumes.map(({ Node, Name, State, Reason }) =>
-      `${Node}/${Name} ${State} ${Reason ?? ''}`.trim(),
-    )
-  const backUp = async (): Promise<BackupRun> => ended(await request())
-  return { shop, cluster, nodes, states, busy, hooks, elect, run, ended, request, backUp, addVolume, shown }
-}
-
-function mounting(...Mounts: readonly MountSpec[]): ServiceSpec {
-  const TaskTemplate = { ContainerSpec: { Mounts }, Placement: { Constraints: ['node.id==n1'] } }
-  return { Mode: { Replicated: { Replicas: 1 } }, TaskTemplate }
-}
 
 t.test(
   'a run reads a task’s volumes together, leaves out those that opt out, and names what it cannot cover',
@@ -273,7 +204,7 @@ t.test('a volume is stored again if its stack is migrated before the state is st
 })
 
 t.test('a pre_start step that does not end delays the snapshot, and then fails the run until a retry', async (t) => {
-  const { shop, cluster, nodes, states, run, backUp, shown } = await start(t)
+  const { shop, cluster, nodes, states, outcomes, run, backUp, shown } = await start(t)
   await shop.deploy([shopService('db', 'ok:v1', mounting(DATA))])
   await report(cluster, 'n1', {})
   await shop.submit([stepped('db', 'ok:v2', mounting(DATA), [{ 'x-timeout': '2h' }])])
@@ -284,4 +215,5 @@ t.test('a pre_start step that does not end delays the snapshot, and then fails t
   await cluster.clock.advance(5 * MINUTE_MS)
   t.match(run(), { cause: 'retry', hasFailed: false })
   t.same(states, [['db'], []])
+  t.same(outcomes, [[{ stack: 'shop', node: 'n1', name: 'data', migration: 'db' }], []])
 })

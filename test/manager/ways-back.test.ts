@@ -290,7 +290,9 @@ t.test('a backup run that misses a removed node offers the last backup before it
   const c = await lose(t, { presence: 'present', backup: backup(at(30)) })
   await c.write([{ kind: 'remove', objectKind: 'node', id: 'n1' }])
   const run = { id: 'next', fromIndex: c.store.index } as Parameters<typeof volumeTurn>[1]
-  t.match(volumeTurn(c.store, run, record(c), false), { reason: /join again.*backup restore n1\/data.*volume rm/ })
+  t.match(volumeTurn(c.store, run, record(c), { forNodes: false, forMigration: false }), {
+    reason: /join again.*backup restore n1\/data.*volume rm/,
+  })
 })
 
 t.test('the user of a stack learns of its backup, and of no volume of another stack', async (t) => {

@@ -42,6 +42,10 @@ export interface ReleaseStep {
    * somebody removes the job.
    */
   readonly preStartJobId?: string
+  /** The store's index when the step's migration had ended. A leader before 0.10.0 does not note it. */
+  readonly migratedIndex?: number
+  /** The wall times between which the step has waited for a backup. While it waits, `untilMs` is the latest end. */
+  readonly backupWait?: { readonly sinceMs: number; readonly untilMs: number }
   /** The step failed because its new tasks returned too many 5xx responses. This failure is final. */
   readonly hasTooMany5xx?: true
   /** The step failed only because a task does not listen yet. That task may be migrating data, so the release does not roll back. */

@@ -2,17 +2,19 @@
 
 import type { Release, Service, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
-import { isMigration, isMigrationIn, isRunningMigration } from '../tasks/migrations.ts'
+import { holdsOn } from '../tasks/backup-hold.ts'
+import { migratingSteps } from '../tasks/migrating-steps.ts'
+import { isMigration, isRunningMigration } from '../tasks/migrations.ts'
 import { recordedStacks } from '../volumes/records/volume-users.ts'
 
 /**
  * The name of a service in the volume's stack whose migration may have written after the store had this index, or is about to; undefined if
- * there is none. With the index Infinity, only migrations count that have not ended.
+ * there is none. With the index Infinity, only migrations count that have not ended. Those that a backup holds back do not count.
  */
 export function migratedSince(view: StoreView, volume: Volume, index: number): string | undefined {
   for (const stack of new Set(recordedStacks(volume).filter(Boolean))) {
     for (const release of view.releasesOf(stack)) {
-      const name = (release.state === 'running' || hasStepsSince(release, index)) && migrationOf(view, release, index)
+      const name = migrationOf(view, release, index)
       if (name) return name
     }
     const migration = view.servicesOfStack(stack).find((service) => hasRunSince(view, service, index))
@@ -21,20 +23,14 @@ export function migratedSince(view: StoreView, volume: Volume, index: number): s
   return undefined
 }
 
-function hasStepsSince({ stepsVersion, meta }: Release, index: number): boolean {
-  return (stepsVersion ?? meta.version) > index
-}
-
 /** The job of a `pre_start` step is removed after its run, so only its release remembers it. */
 function migrationOf(view: StoreView, release: Release, index: number): string | undefined {
-  if (release.cause !== 'deploy') return undefined
-  const specs = release.revisionIds.flatMap((id) => view.get('revision', id)?.spec ?? [])
-  const migrations = specs.filter((spec) => isMigrationIn(view, release, spec)).map(({ Name }) => Name)
-  const counts = (state: string): boolean => hasStepsSince(release, index) || state === 'waiting' || state === 'applied'
-  return release.steps.find(
-    ({ service, action, state, runsPreStart }) =>
-      counts(state) && (runsPreStart || (action !== 'keep' && action !== 'remove' && migrations.includes(service))),
-  )?.service
+  const isRunning = release.state === 'running'
+  const lastWrite = release.stepsVersion ?? release.meta.version
+  if ((!isRunning && lastWrite <= index) || holdsOn(view, release).length > 0) return undefined
+  return migratingSteps(view, release).find(({ step, isOpen }) =>
+    isOpen ? isRunning || lastWrite > index : (step.migratedIndex ?? lastWrite) > index,
+  )?.step.service
 }
 
 function hasRunSince(view: StoreView, service: Service, index: number): boolean {

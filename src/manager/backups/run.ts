@@ -5,6 +5,7 @@ import {
   type BackupRun,
   type RunFailure,
   STEP_NAMES,
+  type StackRead,
   type StepName,
   type StepResult,
 } from '../../api/backups/records.ts'
@@ -14,7 +15,6 @@ import { assert, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime, sleep } from '../../lib/time/clock.ts'
 import { recordDamage } from '../store/record-damage.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
-import type { VolumeGroup } from '../volumes/records/volume-users.ts'
 import type { Surveyor } from '../volumes/survey/surveyor.ts'
 import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
 import { findAnonymousData } from './anonymous-volumes.ts'
@@ -22,14 +22,17 @@ import { eachNode } from './each-node.ts'
 import { listWithRelatives } from './list-snapshots.ts'
 import { trimLocalCopies } from './local-copies.ts'
 import { recordLostSnapshots } from './lost-snapshots.ts'
+import { migratedSince } from './migrated-since.ts'
+import { onFreeNodes } from './on-free-nodes.ts'
 import { recordOtherWriter } from './other-writer.ts'
 import { removeDamage } from './repair.ts'
 import { changeRepository, requireRepository } from './repository.ts'
 import type { RUN_STEPS } from './run-steps.ts'
+import { awaitedRead, type Batch, batchesOf, begunRead, readOf, stackOf } from './stack-reads.ts'
 import { removeStaleLocks } from './stale-locks.ts'
 import type { StepContext } from './step-context.ts'
 import { failVolumes, storeVolumes } from './store-volumes.ts'
-import { type VolumeTurn, volumeTurn } from './volume-turn.ts'
+import { spoiledText, type VolumeTurn, volumeTurn } from './volume-turn.ts'
 
 export interface RunOptions extends Omit<StepContext, 'repository' | 'run' | 'signal'> {
   readonly surveyor: Pick<Surveyor, 'catchUp'>
@@ -39,10 +42,8 @@ export interface RunOptions extends Omit<StepContext, 'repository' | 'run' | 'si
 
 /** Each node stores one group of volumes at a time. */
 const NODES_AT_ONCE = 4
-/** How long a run waits for moves, copies and migrations, after it has stored all that it could store at once. */
+/** How long a run waits for a migration, and for moves and copies after it has stored all that it could store at once. */
 const MAX_WAIT_MS = 30 * 60_000
-/** A migration that keeps failing would make each snapshot outdated, and each snapshot pauses containers. */
-const MAX_SNAPSHOTS = 3
 const POLL_MS = 500
 const MAX_INTERRUPTIONS = 5
 const INTERRUPTION_MS = { first: 1_000, max: 16_000 }
@@ -68,8 +69,8 @@ export class Run {
   readonly #signal: AbortSignal
   /** by the id of a volume, or the name of a step */
   readonly #interruptions = new Map<string, number>()
-  /** by the id of a volume: how often this leader has stored it */
-  readonly #snapshots = new Map<string, number>()
+  /** by the name of a stack whose migration is awaited: the monotonic time at which that wait ends */
+  readonly #migrationWaits = new Map<string, number>()
   /** monotonic time; Infinity until the first pass over the volumes has ended */
   #waitsUntilMs = Infinity
 
@@ -141,8 +142,11 @@ export class Run {
 
   #turnOf(volume: Volume): VolumeTurn {
     const { view, clock } = this.#options
-    const mayWait = clock.nowMs() < this.#waitsUntilMs && (this.#snapshots.get(volume.id) ?? 0) < MAX_SNAPSHOTS
-    return volumeTurn(view, this.#context().run, volume, mayWait)
+    const nowMs = clock.nowMs()
+    return volumeTurn(view, this.#context().run, volume, {
+      forNodes: nowMs < this.#waitsUntilMs,
+      forMigration: nowMs < (this.#migrationWaits.get(stackOf(view, volume)) ?? Infinity),
+    })
   }
 
   #hasOpenVolumes(): boolean {
@@ -151,36 +155,73 @@ export class Run {
 
   async #passOverVolumes(): Promise<void> {
     const { view, clock } = this.#options
-    // A volume's node may have left the cluster, so the ids come from the volumes.
-    const nodeIds = [...new Set(view.list('volume').map(({ nodeId }) => nodeId))].sort()
-    await eachNode(
-      nodeIds,
-      async (nodeId) => {
-        for (const id of view.volumesOfNode(nodeId).map((volume) => volume.id)) await this.#serve(id)
-      },
-      NODES_AT_ONCE,
+    const open = batchesOf(view, view.list('volume')).filter(({ volumes }) =>
+      volumes.some((volume) => isOpen(this.#turnOf(volume))),
     )
+    // A stack that is read again holds its releases back until the state is stored, so it comes last.
+    const unread = open.filter(({ volumes }) => !volumes.some((volume) => isOutdated(this.#turnOf(volume))))
+    await onFreeNodes(unread.length > 0 ? unread : open, NODES_AT_ONCE, (batch) => this.#read(batch))
     this.#waitsUntilMs = Math.min(this.#waitsUntilMs, clock.nowMs() + MAX_WAIT_MS)
     if (this.#hasOpenVolumes()) await sleep(clock, POLL_MS, this.#signal)
   }
 
-  async #serve(volumeId: string): Promise<void> {
-    const { view, keeper, clock } = this.#options
-    const volume = view.get('volume', volumeId)
-    if (!volume) return
-    const turn = this.#turnOf(volume)
-    if (turn.kind === 'fail') await failVolumes(this.#context(), [volume], turn.reason)
-    if (turn.kind !== 'store') return
-    // A copy that is under way goes first, so that its pause and this one do not add up. One that never rests cannot block the run.
-    if (clock.nowMs() < this.#waitsUntilMs && turn.group.some(({ id }) => keeper.isBusy(id))) return
-    await this.#store(turn.group)
+  async #read(batch: Batch): Promise<void> {
+    const mayStore = batch.stack === '' || (await this.#prepare(batch))
+    await eachNode(
+      batch.nodeIds,
+      async (id) => {
+        for (const volume of batch.volumes) if (volume.nodeId === id) await this.#serve(volume, mayStore)
+      },
+      NODES_AT_ONCE,
+    )
   }
 
-  async #store(group: VolumeGroup): Promise<void> {
+  /** Holds back the stack's migrations if that is due. Returns whether its volumes may be read now. */
+  async #prepare(batch: Batch): Promise<boolean> {
+    const { view, clock, run } = this.#context()
+    const { stack } = batch
+    const volumes = batch.volumes.flatMap(({ id }) => view.get('volume', id) ?? [])
+    if (!volumes.some((volume) => migratedSince(view, volume, Infinity))) this.#migrationWaits.delete(stack)
+    else if (!this.#migrationWaits.has(stack)) this.#migrationWaits.set(stack, clock.nowMs() + MAX_WAIT_MS)
+    const turns = volumes.map((volume) => this.#turnOf(volume))
+    const waits = turns.filter((turn) => turn.kind === 'wait')
+    if (waits.length > 0) {
+      const read = waits.every(({ isForMigration }) => isForMigration) && awaitedRead(run, batch, clock.wallMs())
+      if (read) await this.#note(read)
+      return false
+    }
+    if (readOf(run, stack)?.count && !turns.some(isOutdated)) return true
+    if (!turns.some((turn) => this.#canStore(turn))) return false
+    await this.#note(begunRead(view, run, batch, clock.wallMs()))
+    return true
+  }
+
+  #note(read: StackRead): Promise<void> {
+    return this.#change(({ reads = [] }) => ({ reads: [...reads.filter(({ stack }) => stack !== read.stack), read] }))
+  }
+
+  async #serve({ id, nodeId }: Volume, mayStore: boolean): Promise<void> {
+    const volume = this.#options.view.get('volume', id)
+    if (volume?.nodeId !== nodeId) return
+    const turn = this.#turnOf(volume)
+    if (turn.kind === 'fail') await failVolumes(this.#context(), [volume], turn.reason)
+    // An outdated volume is left to the next read of its whole stack.
+    if (turn.kind === 'store' && mayStore && !turn.outdatedBy && this.#canStore(turn)) await this.#store(turn)
+  }
+
+  /** A copy that is under way goes first, so that its pause and this one do not add up. One that never rests cannot block the run. */
+  #canStore(turn: VolumeTurn): boolean {
+    const { keeper, clock } = this.#options
+    if (turn.kind !== 'store') return false
+    return clock.nowMs() >= this.#waitsUntilMs || !turn.group.some(({ id }) => keeper.isBusy(id))
+  }
+
+  async #store({ group, despite }: VolumeTurn & { readonly kind: 'store' }): Promise<void> {
     const [{ id, nodeId }] = group
     try {
       await storeVolumes(this.#context(), group)
-      for (const one of group) this.#snapshots.set(one.id, (this.#snapshots.get(one.id) ?? 0) + 1)
+      // The job of a `pre_start` step may be gone by the next look.
+      if (despite) await failVolumes(this.#context(), group, spoiledText(despite))
     } catch (error) {
       if (OUTDATED.has(errorCode(error) ?? '') || (await this.#isRepeated(id, error))) return
       const message = `node ${nodeName(this.#options.view, nodeId)} could not store it: ${errorMessage(error)}`
@@ -231,4 +272,8 @@ function failureOf({ steps }: BackupRun, error: string | undefined, at: string):
 
 function isOpen({ kind }: VolumeTurn): boolean {
   return kind !== 'done' && kind !== 'skip'
+}
+
+function isOutdated(turn: VolumeTurn): boolean {
+  return (turn.kind === 'store' || turn.kind === 'wait') && turn.outdatedBy !== undefined
 }

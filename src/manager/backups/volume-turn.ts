@@ -13,39 +13,60 @@ import { coverageOf } from './coverage.ts'
 import { migratedSince } from './migrated-since.ts'
 import { backupOf } from './repository.ts'
 import { resticObstacle } from './repository-nodes.ts'
+import { readOf, stackOf } from './stack-reads.ts'
 
 export type VolumeTurn =
   /** The run has its result, or does not include it. */
   | { readonly kind: 'done' }
-  | { readonly kind: 'skip' | 'wait' | 'fail'; readonly reason: string }
-  /** These volumes are read at one moment. */
-  | { readonly kind: 'store'; readonly group: VolumeGroup }
+  | { readonly kind: 'skip' | 'fail'; readonly reason: string }
+  | ({ readonly kind: 'wait'; readonly reason: string; readonly isForMigration: boolean } & Outdated)
+  /** These volumes are read at one moment. `despite` names a migration for which the run can wait no longer. */
+  | ({ readonly kind: 'store'; readonly group: VolumeGroup; readonly despite?: string | undefined } & Outdated)
+
+interface Outdated {
+  /** the migration that has run since the volume's snapshot, which would otherwise do */
+  readonly outdatedBy: string | undefined
+}
+
+/** What the run still waits for. After that, a volume fails instead. */
+export interface Patience {
+  readonly forNodes: boolean
+  readonly forMigration: boolean
+}
 
 const DONE: VolumeTurn = { kind: 'done' }
+/** A migration that keeps failing would make each snapshot outdated, and each snapshot pauses containers. */
+const MAX_READS = 3
 
-/** @param mayWait false once the run has waited long enough; a volume then fails instead */
-export function volumeTurn(view: StoreView, run: BackupRun, volume: Volume, mayWait: boolean): VolumeTurn {
+export function volumeTurn(view: StoreView, run: BackupRun, volume: Volume, patience: Patience): VolumeTurn {
   const coverage = coverageOf(view, volume)
   if (coverage.kind === 'ignored') return DONE
   if (coverage.kind === 'uncovered') return { kind: 'skip', reason: coverage.reason }
   const { stored, failure } = backupOf(view, volume) ?? {}
   if (failure?.runId === run.id) return DONE
   if (volume.restore) return { kind: 'skip', reason: 'it is being restored' }
-  const isFresh = stored !== undefined && !failure && stored.index >= run.fromIndex
-  const migration = migratedSince(view, volume, isFresh ? stored.index : Infinity)
-  if (isFresh && !migration) return DONE
+  const { count = 0, index = 0 } = readOf(run, stackOf(view, volume)) ?? {}
+  const isFresh = stored !== undefined && !failure && stored.index >= Math.max(run.fromIndex, index)
+  const outdatedBy = isFresh ? migratedSince(view, volume, stored.index) : undefined
+  if (isFresh && !outdatedBy) return DONE
+  const running = migratedSince(view, volume, Infinity)
   // A migration that never ends must not prevent all snapshots. So the run takes one, and then says that it is not good enough.
-  if (migration && !mayWait && stored?.runId === run.id)
-    return { kind: 'fail', reason: `its snapshot may lack changes of the migration ${migration}` }
+  const spoiler = (count >= MAX_READS && outdatedBy) || (!patience.forMigration && running)
+  if (spoiler && stored?.runId === run.id) return { kind: 'fail', reason: spoiledText(spoiler) }
   const obstacle = obstacleOf(view, volume)
   if (obstacle) return { kind: 'fail', reason: obstacle }
   const awaited = awaitedBy(view, volume)
-  if (awaited) return { kind: mayWait ? 'wait' : 'fail', reason: awaited }
-  const running = mayWait && migratedSince(view, volume, Infinity)
-  if (running) return { kind: 'wait', reason: `the migration ${running} has not ended` }
+  if (awaited && !patience.forNodes) return { kind: 'fail', reason: awaited }
+  if (awaited) return { kind: 'wait', reason: awaited, isForMigration: false, outdatedBy }
+  if (running && patience.forMigration)
+    return { kind: 'wait', reason: `the migration ${running} has not ended`, isForMigration: true, outdatedBy }
   const group = groupOf(view, volume).filter((other) => other === volume || isReadable(view, other)) as [Volume]
   const tooMany = sourceObstacle(view, group, 'backup')
-  return tooMany ? { kind: 'fail', reason: tooMany } : { kind: 'store', group }
+  return tooMany ? { kind: 'fail', reason: tooMany } : { kind: 'store', group, despite: running, outdatedBy }
+}
+
+export function spoiledText(migration: string): string {
+  return `its snapshot may lack changes of the migration ${migration}`
 }
 
 function isReadable(view: StoreView, volume: Volume): boolean {

@@ -9,7 +9,9 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, endOfWatch } from '../loop/waits.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
+import { notingMigrations } from '../tasks/migrating-steps.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
+import { endOfBackupWait } from './backup-wait.ts'
 import { stepsCutByStop } from './cut-by-stop.ts'
 import { evaluateSteps, lateStep, notingCreation, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { extraTimeMs } from './extra-time.ts'
@@ -55,7 +57,8 @@ export function applyRelease(
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)
-  const deadlineMs = deadlineOf(view, { ...release, steps: next.steps }, evaluated.nextLookMs, context)
+  const nextLookMs = Math.min(evaluated.nextLookMs, endOfBackupWait(next.steps, nowMs))
+  const deadlineMs = deadlineOf(view, { ...release, steps: next.steps }, nextLookMs, context)
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !next.held.has(service))
   const isLate = deadlineMs <= nowMs
@@ -65,7 +68,8 @@ export function applyRelease(
   const isCut = (step: ReleaseStep): boolean =>
     isLate && (release.rollsBackOnFailure ? isOpen(step) : step.state === 'applied')
   const cut = next.steps.map((step) => (isCut(step) ? lateStep(observation, step, late) : step))
-  const steps = shortened(cut.map((step) => notingCreation(observation, step)))
+  const noted = notingMigrations(view, { ...release, steps: cut.map((step) => notingCreation(observation, step)) })
+  const steps = shortened(noted)
   const hasFailed = steps.some(({ state }) => state === 'failed')
   // Disable the release's rollback permanently, because the steps that wait for this one will fail too.
   if (release.rollsBackOnFailure && steps.some(({ mayBeMigrating }) => mayBeMigrating))
@@ -82,7 +86,7 @@ export function applyRelease(
   if (change && state === 'live') return stored(overtaken({ ...release, steps }, change, nowMs))
   if (state !== release.state || isLate || (part && part !== release.reason))
     return stored(ended({ ...release, steps }, state, nowMs, part))
-  const lookMs = Math.min(evaluated.nextLookMs, deadlineMs)
+  const lookMs = Math.min(nextLookMs, deadlineMs)
   if (isDeepStrictEqual(steps, release.steps)) return lookAgain(lookMs)
   const dueMs = endOfWait(parseTime(release.meta.updatedAt), steps.length * REST_MS_PER_STEP, nowMs)
   return dueMs > nowMs ? lookAgain(Math.min(lookMs, dueMs)) : { transactions: [[updateTo({ ...release, steps })]] }

@@ -1,6 +1,6 @@
 // An update waits for a new task to listen (orchestrator/update-outcome.ts), and a job for its silent node. These waits are only guesses,
 // so they do not count against the time limit of a release. Nor does a ready task's wait for the engine's health check, or the
-// trial of a service that has crashed meanwhile (recheck.ts), unless the crashes go on.
+// trial of a service that has crashed meanwhile (recheck.ts), unless the crashes go on. Nor does a wait for a backup.
 
 import { RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import { placedStartMs } from '../../api/convergence/slot-task.ts'
@@ -11,6 +11,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { silentJobExtraMs } from '../tasks/silent-job.ts'
 import { isRunning, newest, slotKey } from '../tasks/slots.ts'
+import { backupWaitMs } from './backup-wait.ts'
 
 /** Waits for a listener end at half of the limit. */
 export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta, steps }: Release): number {
@@ -25,6 +26,7 @@ export function extraTimeMs(view: StoreView, { stack, baseIndex, timeoutMs, meta
     (isOnTrial ? RECOVERY_MS : 0) +
     Math.min(timeoutMs / 2, untilListeningMs) +
     silentJobExtraMs(tasks) +
+    backupWaitMs(steps) +
     checkWaitsMs(all, parseTime(meta.createdAt))
   )
 }

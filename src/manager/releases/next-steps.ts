@@ -7,6 +7,7 @@ import { givingWay } from '../addresses/giving-way.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { type Transaction, updateTo } from '../store/types.ts'
 import { isReturning } from '../tasks/server-gap.ts'
+import { afterBackup, awaitingBackup, unlessHeld } from './backup-wait.ts'
 import { inState, type Observation } from './evaluate-steps.ts'
 import { awaitsPort, handOverIn } from './hand-over.ts'
 import { revisionsIn } from './history.ts'
@@ -46,7 +47,8 @@ export function nextSteps(
     ? earlierMigration(view, release)
     : undefined
 
-  const judged = evaluated.map((step): ReleaseStep => {
+  const judged = evaluated.map((known): ReleaseStep => {
+    const step = afterBackup(known, context.nowMs)
     if (!isWaiting(step) || order.yields(step)) return step
     // A step normally does not wait for a service that the release leaves unchanged. But if that service has failed and the step's
     // `pre_start` job depends on it, hold the step back, or the job would wait until its timeout.
@@ -65,8 +67,11 @@ export function nextSteps(
       return inState(step, 'waiting', `${hooks.reason}; waiting for the service to start again`)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
       return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
-    if (earlier && (hooks.kind === 'next' || startsMigration(view, release, step)))
-      return inState(step, earlier.state, earlier.reason)
+    const migrates = hooks.kind === 'next' || startsMigration(view, release, step)
+    if (earlier && migrates) return inState(step, earlier.state, earlier.reason)
+    const forBackup = migrates ? awaitingBackup(view, release, step, context.nowMs) : undefined
+    if (forBackup) return forBackup
+    const guard = migrates ? unlessHeld(view) : []
     const circle = handOver.circleOf(step.service)
     const givers = givingWay(
       order.viewFor(step),
@@ -86,9 +91,9 @@ export function nextSteps(
       // spec.
       const seen = handOver.viewFor(step.service, order.viewFor(step))
       const write = stepWrite(seen, release, step, current && handOver.giving(current), context)
-      if (hooks.kind === 'next') transactions.push(stepJobCreation(view, hooks.run, context.nowMs))
+      if (hooks.kind === 'next') transactions.push([...guard, ...stepJobCreation(view, hooks.run, context.nowMs)])
       else {
-        writes.set(step.service, write)
+        writes.set(step.service, [...guard, ...write])
         if (circle.every((name) => writes.has(name)))
           transactions.push([...givers.map(updateTo), ...circle.flatMap((name) => writes.get(name)!)])
       }
@@ -99,7 +104,7 @@ export function nextSteps(
       // A deployer's route may become allowed once another step has created the server that it asks.
       const mayPassLater =
         error.details?.rule === 'route' &&
-        evaluated.some((other) => other !== step && other.action === 'create' && isWaiting(other))
+        evaluated.some((other) => other !== known && other.action === 'create' && isWaiting(other))
       return inState(
         step,
         step.action === 'remove' || (error.code === 'FORBIDDEN' && !mayPassLater) ? 'failed' : 'waiting',

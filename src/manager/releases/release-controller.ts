@@ -8,6 +8,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { holdingReads } from '../tasks/backup-hold.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { applyRelease } from './apply-release.ts'
 import { cleanUpRelease } from './clean-up.ts'
@@ -41,6 +42,11 @@ export class ReleaseController implements Controller {
   *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
     if (next?.kind === 'cluster') {
       if (old?.kind !== 'cluster' || old.featureLevel !== next.featureLevel) yield* allStacks(view)
+      return
+    }
+    if (old?.kind === 'repository') {
+      const reads = [...holdingReads(old), ...holdingReads(view.get('repository', old.id))]
+      yield* reads.flatMap(({ heldStacks }) => heldStacks).filter((stack) => this.#watches.has(stack))
       return
     }
     if (old?.kind === 'node' && isDown(old) !== isDown(view.get('node', old.id))) {

@@ -7,7 +7,7 @@ import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { unrecorded } from '../../backups/left-out.ts'
 import { backupOf, changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
-import { volumeTurn } from '../../backups/volume-turn.ts'
+import { type VolumeTurn, volumeTurn } from '../../backups/volume-turn.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
@@ -59,10 +59,12 @@ function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolum
   if (run.number === 0) return undefined
   const { stored, failure } = backupOf(view, volume) ?? {}
   if (failure?.runId === run.id) return { State: 'failed', Reason: failure.message }
-  const turn = volumeTurn(view, run, volume, true)
+  const turn = volumeTurn(view, run, volume, { forNodes: true, forMigration: true })
   // What changes after the state was stored is for the next run.
-  if (!run.steps.state && turn.kind !== 'done' && turn.kind !== 'skip')
-    return { State: 'pending', ...(turn.kind === 'wait' && { Reason: turn.reason }) }
+  if (!run.steps.state && turn.kind !== 'done' && turn.kind !== 'skip') {
+    const Reason = waitText(turn)
+    return { State: 'pending', ...(Reason && { Reason }) }
+  }
   if (stored && stored.index >= run.fromIndex) {
     const { snapshotId: ID, sizeBytes: SizeBytes, addedBytes: AddedBytes, pauseMs: PauseMs } = stored
     return {
@@ -71,4 +73,10 @@ function stateOf(view: StoreView, run: BackupRun, volume: Volume): Omit<RunVolum
     }
   }
   return turn.kind === 'skip' ? { State: 'skipped', Reason: turn.reason } : undefined
+}
+
+function waitText(turn: VolumeTurn): string | undefined {
+  if (turn.kind === 'wait') return turn.reason
+  const migration = turn.kind === 'store' ? turn.outdatedBy : undefined
+  return migration && `the migration ${migration} has run since its snapshot, so its stack is read again at the end`
 }

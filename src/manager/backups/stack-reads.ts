@@ -1,0 +1,63 @@
+// Decides when a run reads the volumes of a stack, and for how long it holds back the stack's migrations (tasks/backup-hold.ts). The
+// volumes are read in one go, and all of them again if a migration has outdated one, so that they are close in time. Pure.
+
+import type { BackupRun, StackRead } from '../../api/backups/records.ts'
+import type { Volume } from '../../api/objects.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { formatTime } from '../../lib/time/clock.ts'
+import type { StoreView } from '../store/types.ts'
+import { endOfHold } from '../tasks/backup-hold.ts'
+import { recordedStacks } from '../volumes/records/volume-users.ts'
+import { stacksOf } from './match-snapshots.ts'
+
+/** The first read may have to upload everything, and releases shall not wait for that. */
+const FIRST_HOLD_MS = 60_000
+/** A later read uploads only changes, and has to succeed however often releases come. */
+const LATER_HOLD_MS = 30 * 60_000
+
+/** The volumes of one stack, or those of one node that belong to no stack. */
+export interface Batch {
+  readonly stack: string
+  /** the smallest first, so that the moments at which they are read lie closest together */
+  readonly volumes: readonly Volume[]
+  readonly nodeIds: readonly string[]
+}
+
+export function batchesOf(view: StoreView, volumes: readonly Volume[]): readonly Batch[] {
+  const keyOf = (volume: Volume): string => stackOf(view, volume) || `/${volume.nodeId}`
+  return [...groupBy(volumes, keyOf)]
+    .sort(([a], [b]) => compareText(a, b))
+    .map(([, own]) => ({
+      stack: stackOf(view, own[0]!),
+      volumes: own.toSorted((a, b) => (a.sizeBytes ?? 0) - (b.sizeBytes ?? 0) || compareText(a.id, b.id)),
+      nodeIds: [...new Set(own.map(({ nodeId }) => nodeId))].sort(compareText),
+    }))
+}
+
+/** A volume that several stacks use is read with one of them. Empty text: no stack. */
+export function stackOf(view: StoreView, volume: Volume): string {
+  return [...stacksOf(view, volume), ...recordedStacks(volume)].find(Boolean) ?? ''
+}
+
+export function readOf({ reads }: BackupRun, stack: string): StackRead | undefined {
+  return reads?.find((read) => read.stack === stack)
+}
+
+/** The record of a read that begins now. */
+export function begunRead(view: StoreView, run: BackupRun, batch: Batch, nowMs: number): StackRead {
+  const count = (readOf(run, batch.stack)?.count ?? 0) + 1
+  return { ...held(batch, count === 1 ? FIRST_HOLD_MS : LATER_HOLD_MS, nowMs), count, index: view.index }
+}
+
+/** The record that keeps the next release from following a migration for which the run waits; undefined if the present one does that. */
+export function awaitedRead(run: BackupRun, batch: Batch, nowMs: number): StackRead | undefined {
+  const read = readOf(run, batch.stack)
+  if (read && endOfHold(read, nowMs) - nowMs > FIRST_HOLD_MS / 2) return undefined
+  return { count: 0, index: 0, ...read, ...held(batch, FIRST_HOLD_MS, nowMs) }
+}
+
+function held({ stack, volumes }: Batch, holdMs: number, nowMs: number): Omit<StackRead, 'count' | 'index'> {
+  const heldStacks = [...new Set([stack, ...volumes.flatMap(recordedStacks)])].filter(Boolean).sort(compareText)
+  return { stack, heldStacks, heldAt: formatTime(nowMs), holdMs }
+}
