@@ -1,11 +1,14 @@
 // Which states and images of a repository `backup recover` accepts. test/soak/backups/recovery.test.ts reads them with restic.
 
 import t from 'tap'
+import type { Volume } from '../../src/api/objects.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { lastStates, type StateSnapshot } from '../../src/manager/backups/last-states.ts'
 import { requireRepository } from '../../src/manager/backups/repository.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aService } from '../support/objects.ts'
 import {
   PASSWORD,
@@ -111,6 +114,31 @@ t.test('the report waits until the node has told its host name', async (t) => {
     return nodeId
   }
   t.same((await recover('--at 11111111')).output.match(/\w+(?= needs a node)/g), ['elsewhere'])
+})
+
+t.test('a recovery first says that its run had failed, and that a stack was read at different times', async (t) => {
+  const volume = (Name: string, stack: string, takenAt: string, runId = 'run1'): Volume => {
+    const stored = { runId, snapshotId: Name, takenAt, index: 1, sizeBytes: 1, addedBytes: 1, pauseMs: 0 }
+    const failure = runId === 'run1' ? undefined : { runId: 'run1', message: 'no room', at: takenAt }
+    const spec = { Name, Labels: { [STACK_LABEL]: stack } }
+    const backup = { repositoryId: 'repository', stored, failure }
+    return newVolume(Name, { spec, nodeId: 'n1', storage: 'plain', presence: 'present', backup })
+  }
+  const state = await sealedState(1, {}, undefined, [
+    volume('orders', 'shop', '2026-03-02T00:00:00Z'),
+    volume('files', 'shop', '2026-03-01T00:00:00Z', 'run0'),
+    volume('posts', 'blog', '2026-03-02T00:00:05Z'),
+    volume('photos', 'blog', '2026-03-02T00:00:08Z'),
+  ])
+  const { recover } = await recoveringNode(t, new Map([[snapshot('1', 1, nowMs), state]]))
+  const [before, report] = (await recover('--at now')).output.split('The cluster is recovered')
+  t.match(before, /^WARNING: The run that stored this state had failed for n1\/files/m)
+  t.match(
+    before,
+    /^WARNING: The volumes of shop .* 24 hours apart.*files at 2026-03-01T00:00:00Z; n1\/orders at 2026-03-02/m,
+  )
+  t.match(before, /^The volumes of blog were read at different times, 3 seconds apart/m)
+  t.match(report, /Check these:.*had failed for n1\/files.*The volumes of shop/s)
 })
 
 t.test('a recovered cluster replaces its original, unless that has gone on', async (t) => {

@@ -100,7 +100,7 @@ t.test('a marked snapshot is restored only by its id, and is not listed beside i
   const { r, first, second } = await start(t)
   r.keepMarkedTwin()
   const [marked] = await r.backUp('torn', () => ({ mark: 'inconsistent' }))
-  const listed = await r.request((context) => snapshotsJson(context, ''))
+  const listed = await r.request((context) => snapshotsJson(context, 'shop'))
   t.same(
     listed.map(({ ID }) => ID),
     [...first, ...second, marked],
@@ -118,7 +118,7 @@ t.test('a marked snapshot is restored only by its id, and is not listed beside i
 t.test('a disturbed read is not listed if its run has stored the volume after all', async (t) => {
   const { r, first, second } = await start(t)
   r.keepMarkedTwin(5_000)
-  const listed = await r.request((context) => snapshotsJson(context, ''))
+  const listed = await r.request((context) => snapshotsJson(context, 'shop'))
   t.same(
     listed.map(({ ID }) => ID),
     [...first, ...second],

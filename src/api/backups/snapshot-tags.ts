@@ -2,6 +2,7 @@
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { Labels } from '../spec.ts'
+import { outcomeFields, parseOutcome, type RunOutcome } from './run-outcome.ts'
 
 /** The run that stores a snapshot. */
 export interface SnapshotOrigin {
@@ -45,6 +46,8 @@ export interface StateSubject {
   readonly kind: 'state'
   /** the first 8 digits of the id of each snapshot of an image that the state names */
   readonly uses: readonly string[]
+  /** undefined if the leader or the node that stored the state was older than 0.10.0 */
+  readonly outcome?: RunOutcome
 }
 
 export interface ImageSubject {
@@ -112,7 +115,10 @@ function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string 
       return Object.entries({ ...own, disk: diskBytes, full: fullBytes, mark })
     }
     case 'state':
-      return subject.uses.map((id) => ['uses', id])
+      return [
+        ...subject.uses.map((id) => ['uses', id] as const),
+        ...(subject.outcome ? outcomeFields(subject.outcome) : []),
+      ]
     case 'image':
       return Object.entries({ name: subject.name, image: subject.imageId })
   }
@@ -143,7 +149,7 @@ export function parseSnapshot(listed: unknown): Snapshot | undefined {
     runId: fields.one('run', ID),
     number: Number(fields.one('number', COUNT)),
   }
-  const subject = subjectOf(fields)
+  const subject = subjectOf(fields, tags)
   if (!subject || !fields.areValid) return undefined
   if (timeMs !== DRAFT_TIME_MS) return { id, timeMs, ...origin, ...subject }
   const readMs = Number(fields.one('time', COUNT))
@@ -156,9 +162,13 @@ function areTags(tags: unknown): tags is readonly string[] {
   return isList && tags.join('').length <= MAX_TAGS_LENGTH
 }
 
-function subjectOf(fields: Fields): SnapshotSubject | undefined {
+function subjectOf(fields: Fields, tags: readonly string[]): SnapshotSubject | undefined {
   const kind = fields.one('kind', ID)
-  if (kind === 'state') return { kind, uses: fields.all('uses', /^[0-9a-f]{8}$/) }
+  if (kind === 'state') {
+    // These tags have a reader of their own, so that a wrong one leaves the state valid.
+    const outcome = parseOutcome((name) => new Fields(tags).all(name, /^/))
+    return { kind, uses: fields.all('uses', /^[0-9a-f]{8}$/), ...(outcome && { outcome }) }
+  }
   if (kind === 'image')
     return { kind, name: fields.one('name', IMAGE_NAME), imageId: fields.one('image', /^(sha256:)?[\w-]{1,128}$/) }
   if (kind !== 'volume' && kind !== MARKED_KIND) return undefined

@@ -38,6 +38,8 @@ export interface Choice {
   /** the `matches` that are restored only because they were backed up together with a named volume */
   readonly unnamed: readonly Match[]
   readonly notes: readonly string[]
+  /** the stack that the request names; empty if it names a volume */
+  readonly stack: string
 }
 
 /**
@@ -80,7 +82,7 @@ export function chooseSnapshots(
     ...chosen.flatMap((match) => otherDataNote(view, match, earlier)),
     ...named.filter((match) => !chosen.includes(match)).map((match) => discardedNote(match, wanted)),
   ]
-  if (isBeside) return { matches: [onlyOne(view, chosen, name)], unnamed: [], notes }
+  if (isBeside) return { matches: [onlyOne(view, chosen, name)], unnamed: [], notes, stack: '' }
   const ofMoment = runs[at]!.filter((match) => chosen.includes(match) || isNeeded(match)).filter(({ snapshot }) =>
     chosen.some((one) => one.snapshot.timeMs === snapshot.timeMs && one.snapshot.node === snapshot.node),
   )
@@ -102,6 +104,7 @@ export function chooseSnapshots(
   return {
     matches: matches.toSorted((a, b) => compareText(labelOf(view, a), labelOf(view, b))),
     unnamed: added,
+    stack: isStack ? name : '',
     notes: [
       ...notes,
       ...added.map((match) => `${labelOf(view, match)} was backed up at the same moment, and is restored too.`),

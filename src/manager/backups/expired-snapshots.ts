@@ -19,7 +19,8 @@ export interface Retention {
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
-const RECENT_MS = 48 * HOUR_MS
+/** Pruning removes nothing that is younger. */
+export const RECENT_MS = 48 * HOUR_MS
 /** A longer time between two runs is taken for a step of the clock. */
 const LONGEST_GAP_MS = 45 * DAY_MS
 /** how many digits of an id a state's `uses` has */

@@ -15,6 +15,7 @@ import { nodeName } from '../volumes/records/volume-texts.ts'
 import type { StateSnapshot } from './last-states.ts'
 import { recoveredService } from './recovered-services.ts'
 import { recoveredVolume } from './recovered-volumes.ts'
+import { recoveryNotes } from './recovery-notes.ts'
 import { requireRepository } from './repository.ts'
 import { usedImages } from './used-images.ts'
 
@@ -51,6 +52,7 @@ export function recoveredState(stored: StoreView, options: RecoveryOptions): Bac
   const services = view.list('service').map((service) => recoveredService(view, service, isRehearsal))
   const notices = [
     ...repositoryNotices(repository, options),
+    ...recoveryNotes(view).flatMap(({ text, isWarning }) => (isWarning ? text : [])),
     ...[...volumes, ...services].flatMap((one) => one.notices),
   ]
   const more = notices.length > MAX_NOTICES ? [`${notices.length - MAX_NOTICES} more: see \`swarmctl status\`.`] : []

@@ -1,11 +1,13 @@
 // The step of a run that stores the cluster's state. It follows the volumes and images, so the state names their snapshots. It then
 // checks what a recovery needs: that the state can be read, and that one password opens both the repository and the state.
 
+import { MAX_FAILED_VOLUMES } from '../../api/backups/run-outcome.ts'
 import type { StateSubject } from '../../api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE, STATE_FILE } from '../../api/backups/state-keys.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
+import { failedVolumes } from './failed-volumes.ts'
 import { removeReplacedKeys, requirePasswordKey } from './password-keys.ts'
 import { accessOf, originOf, snapshotsOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
@@ -23,7 +25,8 @@ export async function stateStep(context: StepContext, seal: typeof sealedBackup 
     .flatMap((volume) => snapshotsOf(view, volume))
     .filter(({ runId }) => runId !== run.id)
   const uses = new Set([...images, ...earlier].map(({ snapshotId }) => snapshotId.slice(0, 8)))
-  const subject: StateSubject = { kind: 'state', uses: [...uses].slice(0, MAX_USES) }
+  const outcome = { hasFailed: run.hasFailed, failed: failedVolumes(view, run).slice(0, MAX_FAILED_VOLUMES) }
+  const subject: StateSubject = { kind: 'state', uses: [...uses].slice(0, MAX_USES), outcome }
   const fields = {
     repository: accessOf(repository),
     origin: originOf(view, repository, run),

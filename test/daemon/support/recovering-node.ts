@@ -7,7 +7,7 @@ import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
 import { tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE, newStateKeys } from '../../../src/api/backups/state-keys.ts'
 import { packBackup } from '../../../src/api/kinds/backup-archive.ts'
-import type { Repository } from '../../../src/api/objects.ts'
+import type { Repository, Volume } from '../../../src/api/objects.ts'
 import { run } from '../../../src/cli/run.ts'
 import { sealInSlices } from '../../../src/lib/crypto/age-file.ts'
 import { formatTime, SystemClock } from '../../../src/lib/time/clock.ts'
@@ -94,11 +94,17 @@ export async function sealedState(
   number: number,
   fields: Partial<Repository> = {},
   recipient = keys.recipient,
+  volumes: readonly Volume[] = [],
 ): Promise<Buffer> {
   const access = { address: '/old/place', id: 'repository', password: 'removed', environment: {} }
   const times = { startedAt: '', endedAt: '', history: '', fromIndex: 0, retries: 0 }
-  const last = { id: `run${number}`, number, cause: 'user', hasFailed: false, steps: {}, ...times } as const
-  const objects = [aCluster({ id: 'cluster' }), aRepository({ access, keys, run: last, ...fields })]
+  const last = { id: `run${number}`, number, cause: 'user', steps: {}, ...times } as const
+  const hasFailed = volumes.some(({ backup }) => backup?.failure)
+  const objects = [
+    aCluster({ id: 'cluster' }),
+    aRepository({ access, keys, run: { ...last, hasFailed }, ...fields }),
+    ...volumes,
+  ]
   return sealInSlices(await packBackup({ index: number, objects }, clock), recipient, clock)
 }
 

@@ -4,7 +4,12 @@ import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
 import type { Test } from 'tap'
 import type { RestoreJson, RestoreRequest } from '../../../src/api/backups/restore-json.ts'
-import { type ListedSnapshot, tagsOf, type VolumeSubject } from '../../../src/api/backups/snapshot-tags.ts'
+import {
+  type ListedSnapshot,
+  type StateSubject,
+  tagsOf,
+  type VolumeSubject,
+} from '../../../src/api/backups/snapshot-tags.ts'
 import type { BackupCommandOf, Download, StoredVolumes } from '../../../src/api/messages/backup-commands.ts'
 import type { NodeCommand } from '../../../src/api/messages/node-command.ts'
 import type { Tunnel } from '../../../src/api/messages/tunnel.ts'
@@ -53,6 +58,8 @@ export class RestoreCluster extends NodeCommands {
   readonly large = new Set<string>()
   /** the targets of the folders that are symbolic links */
   readonly links = new Map<string, string>()
+  /** whether `backUp` ends its run with a state */
+  storesStates = true
   readonly #machines = new Map<string, Machine>()
   readonly #snapshots: (ListedSnapshot & { readonly writes: readonly Write[] })[] = []
   #runs = 0
@@ -116,18 +123,20 @@ export class RestoreCluster extends NodeCommands {
   }
 
   /** Adds the state of the last run. @returns its id */
-  storeState(): string {
-    const { id: clusterId } = this.c.store.cluster()!
+  storeState(
+    fields: Pick<StateSubject, 'outcome'> = { outcome: { hasFailed: false, failed: [] } },
+    clusterId = this.c.store.cluster()!.id,
+  ): string {
     const origin = { clusterId, writer: clusterId, runId: `run${this.#runs}`, number: this.#runs }
     const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
-    const tags = tagsOf(origin, { kind: 'state', uses: [] })
+    const tags = tagsOf(origin, { kind: 'state', uses: [], ...fields })
     this.#snapshots.push({ id, time: formatTime(this.c.clock.wallMs()), tags, writes: [] })
     return id
   }
 
   /** Adds the marked version of the last snapshot, as an append-only store keeps it, or that of an earlier read in its run. */
   keepMarkedTwin(earlierMs = 0): void {
-    const last = this.#snapshots.at(-1)!
+    const last = this.#snapshots.findLast(({ tags }) => tags.includes('kind=volume'))!
     const tags = [...last.tags.filter((tag) => tag !== 'kind=volume'), 'kind=marked-volume', 'mark=inconsistent']
     const time = formatTime(Date.parse(last.time) - earlierMs)
     this.#snapshots.push({ ...last, time, tags, id: createHash('sha256').update(last.id).digest('hex') })
@@ -149,7 +158,7 @@ export class RestoreCluster extends NodeCommands {
   /** Marks the volumes, and stores them in one run. Those of one node are read at one moment. @returns the snapshots' ids */
   async backUp(
     text: string,
-    amend: (volume: Volume) => Partial<VolumeSubject> | false = () => ({}),
+    amend: (volume: Volume) => (Partial<VolumeSubject> & { readonly earlierMs?: number }) | false = () => ({}),
     clusterId = this.c.store.cluster()!.id,
   ): Promise<readonly string[]> {
     const { clock } = this.c
@@ -171,9 +180,10 @@ export class RestoreCluster extends NodeCommands {
       const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
       const writes = [...this.disk(node).volumes.get(spec.Name)!.writes]
       const tags = tagsOf(origin, { ...subject, kind: 'volume' })
-      this.#snapshots.push({ id, time: formatTime(clock.wallMs()), tags, writes })
+      this.#snapshots.push({ id, time: formatTime(clock.wallMs() - (amended.earlierMs ?? 0)), tags, writes })
       return id
     })
+    if (this.storesStates) this.storeState(undefined, clusterId)
     await clock.advance(60_000)
     return ids
   }

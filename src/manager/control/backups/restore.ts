@@ -21,6 +21,7 @@ import { listWithRelatives } from '../../backups/list-snapshots.ts'
 import { type Match, stacksOf, type VolumeSnapshot } from '../../backups/match-snapshots.ts'
 import { migratedSince } from '../../backups/migrated-since.ts'
 import { requireRepository } from '../../backups/repository.ts'
+import { runNotes } from '../../backups/run-notes.ts'
 import { ageMs } from '../../loop/waits.ts'
 import { settingViolations } from '../../rbac/rules/label-rules.ts'
 import { nameViolations, OUTSIDE_STACKS } from '../../rbac/rules/stack-names.ts'
@@ -81,9 +82,7 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
       mayReadSnapshot(rights, one),
   )
   const wanted = state ? { ...asked, idPrefix: '' } : asked
-  const snapshots = listed
-    .filter((snapshot) => snapshot.kind === 'volume')
-    .filter(({ number }) => number <= (state?.number ?? Infinity))
+  const snapshots = listed.filter(({ kind, number }) => kind !== 'volume' || number <= (state?.number ?? Infinity))
   const planNow = (): Plan => {
     try {
       return planRestore({ ...context, view }, snapshots, wanted, request)
@@ -209,11 +208,12 @@ function wantedBy(request: RestoreRequest, nowMs: number): Wanted {
  */
 function planRestore(
   context: ControlContext,
-  all: readonly VolumeSnapshot[],
+  listed: readonly Snapshot[],
   wanted: Wanted,
   { To = '', Force, Agreed, Partial }: RestoreRequest,
 ): Plan {
   const { view, clock, objectId, rights = ADMIN } = context
+  const all = listed.filter((snapshot) => snapshot.kind === 'volume')
   const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
   const choice = chooseSnapshots(view, readable, wanted, (volume) => isVisible(view, rights, volume))
   const { unnamed } = choice
@@ -225,7 +225,7 @@ function planRestore(
   const ofTargets = To
     ? []
     : choice.matches.flatMap((match) => [newerDataNote(view, match), migrationNote(view, match)].flat())
-  const notes = [...choice.notes, ...new Set(ofTargets)]
+  const notes = [...runNotes(view, listed, choice), ...choice.notes, ...new Set(ofTargets)]
   if (choice.matches.length > MAX_VOLUMES)
     throw refusal(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,

@@ -14,6 +14,7 @@ import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
 import { formatTime } from '../../../../lib/time/clock.ts'
 import { recoveredState } from '../../../../manager/backups/recovered-state.ts'
+import { recoveryNotes } from '../../../../manager/backups/recovery-notes.ts'
 import { repositoryOf, requireRepository } from '../../../../manager/backups/repository.ts'
 import { surplusVolumes } from '../../../../manager/backups/surplus-volumes.ts'
 import { unplacedServices } from '../../../../manager/backups/unplaced-services.ts'
@@ -141,6 +142,7 @@ async function createCluster(options: RecoverOptions, repository: KnownRepositor
     )
   }
   say({ Progress: `Read the state of ${toSecond(formatTime(snapshot.timeMs))}.` })
+  for (const { text, isWarning } of recoveryNotes(view)) say(isWarning ? { Warning: text } : { Progress: text })
   const failedImages = await loadImages(options, repository, stored.images ?? [], onDamage)
   const access = await accessForNodes(options, repository, stored.access)
   const keys = isRehearsal ? stored.keys : await keysForPassword(options, repository, opened)
