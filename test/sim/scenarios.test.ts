@@ -109,6 +109,11 @@ const OF_STACKS: Cases = {
   'a job that completes while its engine is away runs once': { name: 'stopped engine during a migration' },
   'a database stops for a one-shot service that may start a server': { name: 'server step', migration: 'one-shot' },
   'and for such a pre_start step': { name: 'server step', migration: 'pre_start' },
+  'a backup reads a stack between two migrations': {
+    name: 'backup during releases',
+    migration: 'pre_start',
+    order: 'start-first',
+  },
   'volumes that a service joins come together, and stay so in a drain': { name: 'joined volumes' },
   'a database moves out, and only a manual rollback returns it to its volume': { name: 'move out and back' },
   'an automatic rollback keeps a hotfix': { name: 'automatic rollback after a hotfix', order: 'start-first' },

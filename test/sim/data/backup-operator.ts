@@ -30,11 +30,11 @@ const DAY_MS = 24 * 3_600_000
 const FAULT_MS = 15_000
 /** how often the operator asks for the last backup again */
 const ASK_EVERY_MS = 20_000
-const ACCESS = { address: '/mnt/backups', environment: {} }
+export const ACCESS = { address: '/mnt/backups', environment: {} }
 const REPAIR = { forgets: false }
 const FIRST_PASSWORD = 'secret'
 /** well-formed; the simulator does not encrypt */
-const keysFor = (password: string) => ({
+export const keysFor = (password: string) => ({
   recipient: 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p',
   sealedIdentity: sealedWith(password),
 })

@@ -4,6 +4,7 @@
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { ClusterProfile } from '../cluster/cluster-profile.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
+import { BACKUP_SCENARIOS } from './scenario-backups.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
 import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
@@ -31,7 +32,7 @@ const WITHOUT_RELEASES = {
   ...HOSTNAME_SCENARIOS,
   ...COMPOSE_SCENARIOS,
 }
-const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS }
+const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS, ...BACKUP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS }
 
 export interface Settings {
