@@ -42,6 +42,10 @@ export interface ReleaseStep {
    * somebody removes the job.
    */
   readonly preStartJobId?: string
+  /** The store's index when the step's migration had ended. A leader before 0.10.0 does not note it. */
+  readonly migratedIndex?: number
+  /** The wall times between which the step has waited for a backup. While it waits, `untilMs` is the latest end. */
+  readonly backupWait?: { readonly sinceMs: number; readonly untilMs: number }
   /** The step failed because its new tasks returned too many 5xx responses. This failure is final. */
   readonly hasTooMany5xx?: true
   /** The step failed only because a task does not listen yet. That task may be migrating data, so the release does not roll back. */
@@ -52,6 +56,8 @@ export interface ReleaseStep {
   readonly crashingSince?: string
   /** The crashes have gone on after `recheckedAt`, so the release's time limit no longer grows for a trial. */
   readonly keepsCrashing?: true
+  /** The service's crashes do not count for now, because this service, which it needs, has been slow to listen. */
+  readonly awaitedListener?: string
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */
@@ -115,6 +121,8 @@ export interface ReleaseRecord {
   readonly timeoutMs: number
   /** replaces the grace period of the tasks that the release replaces or scales down */
   readonly stopGraceMs?: number
+  /** as `DeployRequest.FirstStartMs` */
+  readonly firstStartMs?: number
   /** as `DeployRequest.Optional` */
   readonly optional?: readonly string[]
 }
