@@ -198,6 +198,27 @@ t.test('a repair names the snapshots that it cannot mend, and removes them only 
   t.same([shop.problems(), shop.repository.snapshots.has(id)], [[], false])
 })
 
+t.test("a repair removes an unreadable snapshot on request, but never another program's", async (t) => {
+  const shop = await BackedUp.start(t)
+  const { repository } = shop
+  await shop.daily()
+  const id = shop.lastSnapshot('state')
+  await shop.daily()
+  repository.rot(id)
+  t.match(await shop.daily(), { steps: { state: { hasFailed: false }, check: { hasFailed: true } } })
+  t.match(await shop.repair(), { steps: { check: { message: /--forget" removes the unreadable ones/ } } })
+  t.same([shop.problems(), [...repository.unreadable]], [[DAMAGE], [id]])
+  const foreign = repository.add([], 0)
+  repository.damage(foreign)
+  t.match(await shop.repair(true), {
+    steps: { check: { message: `1 snapshot could not be stored again: ${foreign.slice(0, 8)}` } },
+  })
+  t.same([[...repository.unreadable], repository.snapshots.has(foreign)], [[], true])
+  repository.forget([foreign])
+  t.match(await shop.repair(true), { hasFailed: false })
+  t.same(shop.problems(), [])
+})
+
 t.test('a run fails for a missing pack, also when no part of the data is due', async (t) => {
   const shop = await BackedUp.start(t)
   await shop.daily()

@@ -96,7 +96,12 @@ export type BackupCommand =
       readonly isPartial?: boolean
     } & InRepository)
   /** Removes snapshots, but not their data. Succeeds only if all are gone. */
-  | ({ readonly kind: 'forget-snapshots'; readonly ids: readonly string[] } & InRepository)
+  | ({
+      readonly kind: 'forget-snapshots'
+      readonly ids: readonly string[]
+      /** more snapshots, of which only the unreadable ones go; a node below level 18 ignores them */
+      readonly ifUnreadable?: readonly string[]
+    } & InRepository)
   | ({ readonly kind: 'prune-repository' } & InRepository)
   /**
    * Checks the structure, and reads one of `parts` parts of the data, counted from 1. Without `part`, which needs level 13, it reads no
@@ -105,7 +110,7 @@ export type BackupCommand =
   | ({ readonly kind: 'check-repository'; readonly part?: number | undefined; readonly parts: number } & InRepository)
   /** Reads all data, and takes what is damaged out of the index, so that backups store it again. This and the next three need level 13. */
   | ({ readonly kind: 'repair-repository' } & InRepository)
-  /** Answers with the ids of the snapshots that need data which the index lacks. */
+  /** Answers with the ids of the snapshots that are unreadable, or need data which the index lacks. */
   | ({ readonly kind: 'list-broken-snapshots' } & InRepository)
   /** Answers with key ids. `before` selects the keys that are older than that key; `ofUsers` leaves out the nodes' keys. */
   | ({ readonly kind: 'list-keys'; readonly before?: string; readonly ofUsers?: boolean } & InRepository)

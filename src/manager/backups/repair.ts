@@ -34,22 +34,24 @@ export async function removeDamage(context: StepContext): Promise<void> {
 export async function endDamage(context: StepContext): Promise<string> {
   const { view, commands, run, signal } = context
   const repository = accessOf(context.repository)
-  const broken = await onRepositoryNode(
-    context,
-    (nodeId) => new BackupCommands(commands, nodeId, signal).ids({ kind: 'list-broken-snapshots', repository }),
-    'checkedBackups',
-  )
+  const broken = await listBroken(context)
   const own = new Map(
     (broken.length > 0 ? await listSnapshots(context, context.repository) : []).map((one) => [one.id, one]),
   )
   // After a failure, a broken snapshot may be all that is left of a volume.
   const forgets = run.repair?.forgets === true && !run.hasFailed
-  const forgotten = forgets ? broken.filter((id) => own.has(id) && !snapshotsInUse(view).includes(id)) : []
-  for (let from = 0; from < forgotten.length; from += IDS_AT_ONCE) {
-    const command = { kind: 'forget-snapshots', repository, ids: forgotten.slice(from, from + IDS_AT_ONCE) } as const
+  const unused = forgets ? broken.filter((id) => !snapshotsInUse(view).includes(id)) : []
+  // An unreadable snapshot is in no listing, so only the node can tell it from another cluster's, which must stay.
+  for (let from = 0; from < unused.length; from += IDS_AT_ONCE) {
+    const some = unused.slice(from, from + IDS_AT_ONCE)
+    const [ids, ifUnreadable] = [some.filter((id) => own.has(id)), some.filter((id) => !own.has(id))]
+    const command = { kind: 'forget-snapshots', repository, ids, ifUnreadable } as const
     await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
   }
-  const left = broken.filter((id) => !forgotten.includes(id))
+  const left = unused.every((id) => own.has(id))
+    ? broken.filter((id) => !unused.includes(id))
+    : await listBroken(context)
+  const forgotten = broken.filter((id) => !left.includes(id))
   const names = (ids: readonly string[]): string =>
     someOf(
       ids.map((id) => nameOf(id, own.get(id))),
@@ -58,7 +60,9 @@ export async function endDamage(context: StepContext): Promise<string> {
   if (left.length > 0) {
     const advice = left.some((id) => own.has(id))
       ? '"swarmctl backup restore --partial" takes what is readable, if anything is, and after a run without other failures "swarmctl backup repair --forget" removes them'
-      : 'remove them with "restic forget", or else their files in snapshots/'
+      : forgets
+        ? 'remove them with "restic forget", or else their files in snapshots/'
+        : 'after a run without other failures, "swarmctl backup repair --forget" removes the unreadable ones. Remove the others with "restic forget"'
     const restores = restoresOf(view, left)
     const isBlocked = forgets && left.every((id) => snapshotsInUse(view).includes(id))
     const message = [
@@ -77,6 +81,16 @@ export async function endDamage(context: StepContext): Promise<string> {
   )
   const removed = forgotten.length > 0 ? `removed ${names(forgotten)}; ` : ''
   return `${removed}the repository is whole`
+}
+
+function listBroken(context: StepContext): Promise<readonly string[]> {
+  const { commands, signal } = context
+  const repository = accessOf(context.repository)
+  return onRepositoryNode(
+    context,
+    (nodeId) => new BackupCommands(commands, nodeId, signal).ids({ kind: 'list-broken-snapshots', repository }),
+    'checkedBackups',
+  )
 }
 
 /** The commands that end the restores of these snapshots; empty if there is none. */

@@ -20,7 +20,11 @@ export interface NodeBackups {
   problem(): Promise<string>
   open(command: BackupCommandOf<'open-repository'>, signal: AbortSignal): Promise<OpenedRepository>
   probe(command: BackupCommandOf<'probe-repository'>, signal: AbortSignal): Promise<void>
-  list(command: BackupCommandOf<'list-snapshots'>, signal: AbortSignal): Promise<readonly ListedSnapshot[]>
+  list(
+    command: BackupCommandOf<'list-snapshots'>,
+    signal: AbortSignal,
+    onUnreadable?: (ids: readonly string[]) => void,
+  ): Promise<readonly ListedSnapshot[]>
   storeVolumes(command: BackupCommandOf<'store-volumes'>, signal: AbortSignal): Promise<StoredVolumes>
   storeFiles(command: BackupCommandOf<'store-files'>, input: Readable, signal: AbortSignal): Promise<StoredSnapshot>
   storeImage(command: BackupCommandOf<'store-image'>, signal: AbortSignal): Promise<StoredSnapshot>

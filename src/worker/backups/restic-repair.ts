@@ -4,8 +4,9 @@ import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { type CodedError, errorMessage } from '../../lib/errors.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import { causeIn } from './restic-failure.ts'
-import { damageIn, type ResticSession } from './restic-session.ts'
+import { resticFailure } from './restic-failure.ts'
+import { damageIn, type ResticSession, runCheck } from './restic-session.ts'
+import { mayBeOneSnapshot, readSnapshots, unreadableAmong } from './restic-snapshots.ts'
 
 /** The first version whose `repair packs` needs no feature flag. */
 const FIRST_SALVAGING_VERSION = '0.17.0'
@@ -18,12 +19,8 @@ const NAMED_PACKS = 6
  * Reads all data. It can be repeated after any interruption.
  * @param scratch a folder for the copies that restic makes of the packs that it removes
  */
-export async function removeDamagedPacks(
-  session: ResticSession,
-  version: string,
-  scratch: string | undefined,
-): Promise<void> {
-  const salvages = compareNatural(version, FIRST_SALVAGING_VERSION) >= 0
+export async function removeDamagedPacks(session: ResticSession, scratch: string | undefined): Promise<void> {
+  const salvages = compareNatural(await session.version(), FIRST_SALVAGING_VERSION) >= 0
   const rebuildIndex = (): Promise<void> => session.delete({ args: ['rebuild-index'], passesDamage: true })
   // This drops missing and truncated packs, each of which an old restic would try to read for a minute.
   if (!salvages && (await checkStructure(session))) await rebuildIndex()
@@ -44,13 +41,16 @@ export async function removeDamagedPacks(
 }
 
 /**
- * The ids of the snapshots, of any program, that need data which the index lacks.
+ * The ids of the snapshots, of any program, that are unreadable or need data which the index lacks.
  * @throws {CodedError} REPOSITORY_DAMAGED if the repository has damage that no snapshot explains
  */
 export async function brokenSnapshots(session: ResticSession): Promise<readonly string[]> {
   const damage = await checkStructure(session)
   if (!damage) return []
-  const broken = await brokenAmong(session, await session.ids('snapshots'))
+  const ids = await session.ids('snapshots')
+  const unreadable = new Set(await unreadableAmong(session, ids))
+  const others = ids.filter((id) => !unreadable.has(id))
+  const broken = [...unreadable, ...(await brokenAmong(session, others))]
   if (broken.length === 0) throw damage
   return broken
 }
@@ -60,8 +60,14 @@ async function brokenAmong(session: ResticSession, ids: readonly string[]): Prom
   if (ids.length === 0) return []
   if (ids.length <= IDS_AT_ONCE) {
     const end = await session.run({ args: ['stats', '--no-lock', '--mode=raw-data', ...ids] })
-    // restic only warns of a snapshot whose own file is damaged.
-    if (!damageIn(session, end) && causeIn(end.complaints)?.[0] !== 'REPOSITORY_DAMAGED') return []
+    if (end.code === 0 && !end.stoppedFor) return []
+    const error = resticFailure(end, session.repository)
+    if (error.code !== 'REPOSITORY_DAMAGED') {
+      // Another program may have forgotten some meanwhile.
+      const left = mayBeOneSnapshot(error) ? (await readSnapshots(session, ids)).map(({ id }) => id) : ids
+      if (left.length === ids.length) throw error
+      return brokenAmong(session, left)
+    }
     if (ids.length === 1) return ids
   }
   const half = Math.ceil(ids.length / 2)
@@ -69,15 +75,15 @@ async function brokenAmong(session: ResticSession, ids: readonly string[]): Prom
 }
 
 async function checkStructure(session: ResticSession): Promise<CodedError | undefined> {
-  return damageIn(session, await session.run({ args: ['check', '--no-lock'] }))
+  return damageIn(session, await runCheck(session, { args: [] }))
 }
 
 async function readAll(session: ResticSession) {
   const packs = new Set<string>()
   let hasBegun = false
   let lacksPacks = false
-  const end = await session.run({
-    args: ['check', '--no-lock', '--read-data'],
+  const end = await runCheck(session, {
+    args: ['--read-data'],
     passesDamage: true,
     onLine: (line) => {
       hasBegun ||= line === 'read all data'

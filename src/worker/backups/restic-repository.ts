@@ -20,6 +20,15 @@ import { keyOfPassword, keysBefore, keysOfUsers, NODES_OWNER, removeKey } from '
 import type { ResticRun } from './restic-process.ts'
 import { brokenSnapshots, removeDamagedPacks } from './restic-repair.ts'
 import { jsonIn, mayBeTheCache, ResticRunner, type ResticRunnerOptions } from './restic-runner.ts'
+import { damageIn, runCheck } from './restic-session.ts'
+import {
+  forgetSnapshots,
+  mayBeOneSnapshot,
+  readSnapshots,
+  removeUnreadable,
+  snapshotsWith,
+  unreadableAmong,
+} from './restic-snapshots.ts'
 import { restoreReadable } from './restore-readable.ts'
 
 export interface NewSnapshot {
@@ -107,22 +116,35 @@ export class ResticRepository {
     )
   }
 
-  list({ repository }: BackupCommandOf<'list-snapshots'>, signal: AbortSignal): Promise<readonly ListedSnapshot[]> {
-    return this.#restic.withSharedCache(repository, signal, (given) =>
-      this.#snapshots(repository, given, ['--tag', FORMAT_TAG], signal),
-    )
+  /** Leaves out the snapshots that are unreadable. @param onUnreadable gets their ids if there are any, which costs two starts of restic */
+  list(
+    { repository }: BackupCommandOf<'list-snapshots'>,
+    signal: AbortSignal,
+    onUnreadable?: (ids: readonly string[]) => void,
+  ): Promise<readonly ListedSnapshot[]> {
+    return this.#restic.withSharedCache(repository, signal, async (given) => {
+      const session = this.#restic.session(repository, given, signal)
+      const listed = await snapshotsWith(session, [FORMAT_TAG])
+      if (!onUnreadable) return listed
+      const known = new Set(listed.map(({ id }) => id))
+      const others = (await session.ids('snapshots')).filter((id) => !known.has(id))
+      const unreadable = await unreadableAmong(session, others)
+      if (unreadable.length > 0) onUnreadable(unreadable)
+      return listed
+    })
   }
 
   /** Succeeds only for a complete snapshot, unless it `allowsGaps`. */
   async save(repository: KnownRepository, snapshot: NewSnapshot, signal: AbortSignal): Promise<Saved> {
     requireWritable(repository)
-    const { host, tags, timeMs, source, parentId, allowsGaps } = snapshot
+    const { host, tags, timeMs, source, allowsGaps } = snapshot
+    // A stream cannot be read a second time, and a parent is of no use for it.
+    const parentId = repository.isDamaged || 'input' in source ? '' : snapshot.parentId
     const flags = [
       'backup',
       '--json',
       '--quiet',
       `--host=${host}`,
-      ...(repository.isDamaged ? ['--force'] : []),
       `--time=${resticTime(timeMs)}`,
       ...tags.map((tag) => `--tag=${tag}`),
       ...(parentId === undefined ? [] : [parentId ? `--parent=${requireIds([parentId])[0]}` : '--force']),
@@ -150,8 +172,14 @@ export class ResticRepository {
       }
       // restic is stopped at the first file that it cannot read, but may have stored the snapshot before that. Remove it, or it would be
       // listed like a complete backup.
-      if (summary?.snapshot_id) await this.#forget(repository, given, [summary.snapshot_id], signal).catch(() => {})
-      throw resticFailure(end, repository)
+      if (summary?.snapshot_id)
+        await this.#wholeId(repository, given, summary.snapshot_id, signal)
+          .then((id) => forgetSnapshots(this.#restic.session(repository, given, signal), [id]))
+          .catch(() => {})
+      const error = resticFailure(end, repository)
+      // restic fails if the parent is gone, or if its search for one meets any unreadable snapshot.
+      if (parentId === '' || summary || end.code === null || !mayBeOneSnapshot(error)) throw error
+      return this.save(repository, { ...snapshot, parentId: '' }, signal)
     })
   }
 
@@ -214,7 +242,7 @@ export class ResticRepository {
     end: ResticEnd,
     signal: AbortSignal,
   ): Promise<string> {
-    const listed = await this.#snapshots(repository, given, [`--tag=${tags.join(',')}`], signal)
+    const listed = await snapshotsWith(this.#restic.session(repository, given, signal), tags)
     const changed = listed.find(({ time }) => parseTime(time) === timeMs)
     if (!changed) throw resticFailure(end, repository)
     return changed.id
@@ -225,7 +253,7 @@ export class ResticRepository {
     return this.#restic.withSharedCache(
       repository,
       signal,
-      async (given) => (await this.#snapshots(repository, given, requireIds([id]), signal))[0],
+      async (given) => (await readSnapshots(this.#restic.session(repository, given, signal), requireIds([id])))[0],
     )
   }
 
@@ -273,12 +301,20 @@ export class ResticRepository {
     return isSparse
   }
 
-  async forget({ repository, ids }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
+  async forget(command: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
+    const { repository, ids, ifUnreadable = [] } = command
     requireWritable(repository)
-    if (ids.length > MAX_FORGOTTEN)
+    if (requireIds([...ids, ...ifUnreadable]).length > MAX_FORGOTTEN)
       throw new CodedError('MALFORMED', `one command forgets at most ${MAX_FORGOTTEN} snapshots`)
-    if (requireIds(ids).length > 0)
-      await this.#restic.withSharedCache(repository, signal, (given) => this.#forget(repository, given, ids, signal))
+    if (ids.length > 0)
+      await this.#restic.withSharedCache(repository, signal, (given) =>
+        forgetSnapshots(this.#restic.session(repository, given, signal), ids),
+      )
+    // Only the store's own file counts, not a damaged copy in the cache.
+    if (ifUnreadable.length > 0)
+      await this.#restic.withEmptyCache(repository, signal, (given) =>
+        removeUnreadable(this.#restic.session(repository, given, signal), ifUnreadable),
+      )
   }
 
   async prune({ repository }: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void> {
@@ -292,17 +328,15 @@ export class ResticRepository {
     if (part === undefined) return this.#checkStructure(repository, signal)
     if (![part, parts].every(Number.isInteger) || part < 1 || part > parts || parts > MAX_PARTS)
       throw new CodedError('MALFORMED', `a check reads one of at most ${MAX_PARTS} parts`)
-    const args = ['check', '--no-lock', `--read-data-subset=${part}/${parts}`]
     await this.#restic.withEmptyCache(repository, signal, (given) =>
-      this.#restic.call(repository, given, { args }, signal),
+      this.#check(repository, given, `--read-data-subset=${part}/${parts}`, signal),
     )
   }
 
   async repair({ repository }: BackupCommandOf<'repair-repository'>, signal: AbortSignal): Promise<void> {
     requireWritable(repository)
-    const version = await this.#restic.version()
     await this.#restic.withEmptyCache(repository, signal, (given) =>
-      removeDamagedPacks(this.#restic.session(repository, given, signal), version, given.cache),
+      removeDamagedPacks(this.#restic.session(repository, given, signal), given.cache),
     )
   }
 
@@ -355,25 +389,17 @@ export class ResticRepository {
    * like a damaged repository, so such a failure counts only if it recurs with an empty cache.
    */
   async #checkStructure(repository: KnownRepository, signal: AbortSignal): Promise<void> {
-    const check = (given: ResticAccess): Promise<ResticEnd> =>
-      this.#restic.call(repository, given, { args: ['check', '--no-lock', '--with-cache'] }, signal)
+    const check = (given: ResticAccess): Promise<void> => this.#check(repository, given, '--with-cache', signal)
     await this.#restic.withSharedCache(repository, signal, check).catch((error: unknown) => {
       if (!mayBeTheCache(error)) throw error
       return this.#restic.withEmptyCache(repository, signal, check)
     })
   }
 
-  async #forget(
-    repository: KnownRepository,
-    given: ResticAccess,
-    ids: readonly string[],
-    signal: AbortSignal,
-  ): Promise<void> {
-    await this.#restic.delete(repository, given, { args: ['forget', '--', ...ids] }, signal)
-    // restic ends with 0 even if it has removed nothing.
-    const left = await this.#restic.ids(repository, given, 'snapshots', signal)
-    const gone = new Set(ids)
-    if (left.some((id) => gone.has(id))) throw repositoryFailure('REPOSITORY_APPEND_ONLY', repository)
+  async #check(repository: KnownRepository, given: ResticAccess, flag: string, signal: AbortSignal): Promise<void> {
+    const session = this.#restic.session(repository, given, signal)
+    const damage = damageIn(session, await runCheck(session, { args: [flag] }))
+    if (damage) throw damage
   }
 
   /** restic 0.14 tells only the first digits of a new snapshot's id. Its cache has the rest, which saves another start. */
@@ -388,16 +414,6 @@ export class ResticRepository {
     if (whole === undefined || other !== undefined)
       throw repositoryFailure('RESTIC_FAILED', repository, `no single snapshot ${id}`)
     return whole
-  }
-
-  async #snapshots(
-    access: RepositoryAccess,
-    given: ResticAccess,
-    filter: readonly string[],
-    signal: AbortSignal,
-  ): Promise<readonly ListedSnapshot[]> {
-    const text = await this.#restic.output(access, given, ['snapshots', '--json', ...filter], signal)
-    return (jsonIn(text, '[') as readonly ListedSnapshot[]).map(({ id, time, tags }) => ({ id, time, tags }))
   }
 }
 

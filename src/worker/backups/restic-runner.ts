@@ -74,9 +74,11 @@ export class ResticRunner {
     return {
       repository,
       run: (call) => this.run(given, call, signal),
+      output: (args) => this.output(repository, given, args, signal),
       delete: (call) => this.delete(repository, given, call, signal),
       move: (from, to) => moveStoredFile(repository, { from, to }, { ...given, clock: this.#options.clock, signal }),
       ids: (kind) => this.ids(repository, given, kind, signal),
+      version: () => this.version(),
     }
   }
 
@@ -139,8 +141,8 @@ export class ResticRunner {
     })
     const call = { args: [...args, '--no-lock'], output, isQuick: true }
     const end = await this.call(access, given, call, AbortSignal.any([signal, tooLong.signal]))
-    // restic leaves out the snapshots that it cannot load, and ends with 0. A damaged or removed one may be left out. Any other cause must
-    // fail the command, or the caller would take a snapshot that exists for gone.
+    // restic before 0.20 leaves out the snapshots that it cannot load, and ends with 0. A damaged or removed one may be left out. Any other
+    // cause must fail the command, or the caller would take a snapshot that exists for gone.
     const skipped = end.complaints.filter((line) => /^(could not load|Ignoring)/.test(line))
     const isGone = (line: string): boolean => /^(SNAPSHOT_MISSING|REPOSITORY_DAMAGED)$/.test(causeIn([line])?.[0] ?? '')
     if (skipped.some((line) => line.startsWith('could not load snapshots') || !isGone(line)))

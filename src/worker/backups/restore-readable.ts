@@ -7,7 +7,7 @@ import { RepositoryDamage, repositoryError } from '../../api/backups/repository-
 import { DAMAGED_SUFFIX } from '../../api/messages/backup-commands.ts'
 import { orIfAbsent } from '../volumes/directories.ts'
 import { IGNORED_FILE } from './restic-failure.ts'
-import { damageIn, type ResticCall, type ResticSession } from './restic-session.ts'
+import { damageIn, type ResticCall, type ResticSession, runCheck } from './restic-session.ts'
 
 /** Blobs and paths must fit into a command line. */
 const MAX_LOST = 5_000
@@ -59,7 +59,7 @@ async function filesWithoutData(session: ResticSession, snapshotId: string): Pro
     const [, id] = / blob ([0-9a-f]{64}) not found in index$/.exec(line) ?? []
     if (id) blobs.add(id)
   }
-  damageIn(session, await session.run({ args: ['check', '--no-lock'], onComplaint }))
+  damageIn(session, await runCheck(session, { args: [], onComplaint }))
   const paths = new Set<string>()
   const onLine = (line: string): void => {
     for (const [, path = ''] of line.matchAll(/"path":("(?:[^"\\]|\\.)*")/g)) paths.add(JSON.parse(path) as string)

@@ -140,8 +140,8 @@ export class SimulatedBackups implements NodeBackups {
     return { needsRoom: false }
   }
 
-  forget({ repository, ids }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
-    return this.#locked(repository, true, signal, () => this.#repository.forget(ids))
+  forget({ repository, ids, ifUnreadable }: BackupCommandOf<'forget-snapshots'>, signal: AbortSignal): Promise<void> {
+    return this.#locked(repository, true, signal, () => this.#repository.forget(ids, ifUnreadable))
   }
 
   prune({ repository }: BackupCommandOf<'prune-repository'>, signal: AbortSignal): Promise<void> {
@@ -154,6 +154,7 @@ export class SimulatedBackups implements NodeBackups {
   async check({ repository, part }: BackupCommandOf<'check-repository'>, signal: AbortSignal): Promise<void> {
     await this.#reach(repository, signal)
     if (this.#repository.lacksPack) throw repositoryError('REPOSITORY_DAMAGED', 'a pack is missing')
+    if (this.#repository.unreadable.size > 0) throw repositoryError('REPOSITORY_DAMAGED', 'a snapshot is unreadable')
     if (part !== undefined && this.#repository.damagedPart === part)
       throw repositoryError('REPOSITORY_DAMAGED', 'a pack is damaged')
   }
@@ -171,7 +172,8 @@ export class SimulatedBackups implements NodeBackups {
     signal: AbortSignal,
   ): Promise<readonly string[]> {
     await this.#reach(repository, signal)
-    return this.#repository.isDamageIndexed ? [] : [...this.#repository.damaged]
+    const { unreadable, isDamageIndexed, damaged } = this.#repository
+    return [...unreadable, ...(isDamageIndexed ? [] : damaged)]
   }
 
   async keys(

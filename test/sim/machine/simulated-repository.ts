@@ -33,6 +33,8 @@ export class SimulatedRepository {
   /** Snapshots with damaged data. Until a repair, a new snapshot with the same content shares that data. */
   readonly damaged = new Set<string>()
   isDamageIndexed = true
+  /** Snapshots whose own files are damaged. They are in no listing. */
+  readonly unreadable = new Set<string>()
   readonly snapshots = new Map<string, ListedSnapshot & Content>()
   readonly locks = new Map<string, Lock>()
   fault: 'down' | 'full' | 'slow' | undefined
@@ -70,6 +72,11 @@ export class SimulatedRepository {
     this.isDamageIndexed = true
   }
 
+  rot(id: string): void {
+    this.snapshots.delete(id)
+    this.unreadable.add(id)
+  }
+
   add(tags: readonly string[], timeMs: number, content: Content = {}): string {
     if (this.fault === 'full') throw repositoryError('REPOSITORY_FULL', 'the store is full')
     const id = this.newId()
@@ -98,8 +105,9 @@ export class SimulatedRepository {
     return id
   }
 
-  forget(ids: readonly string[]): void {
+  forget(ids: readonly string[], ifUnreadable: readonly string[] = []): void {
     if (this.isAppendOnly) throw repositoryError('REPOSITORY_APPEND_ONLY', 'the store refuses to delete files')
+    for (const id of [...ids, ...ifUnreadable]) this.unreadable.delete(id)
     for (const snapshot of ids.flatMap((id) => this.snapshots.get(id) ?? [])) {
       this.onForget(snapshot)
       this.snapshots.delete(snapshot.id)
