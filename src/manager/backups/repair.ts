@@ -52,9 +52,9 @@ export async function endDamage(context: StepContext): Promise<string> {
     ? broken.filter((id) => !unused.includes(id))
     : await listBroken(context)
   const forgotten = broken.filter((id) => !left.includes(id))
-  const names = (ids: readonly string[]): string =>
+  const names = (ids: readonly string[], unlisted: string): string =>
     someOf(
-      ids.map((id) => nameOf(id, own.get(id))),
+      ids.map((id) => nameOf(id, own.get(id), unlisted)),
       NAMED,
     )
   if (left.length > 0) {
@@ -66,7 +66,7 @@ export async function endDamage(context: StepContext): Promise<string> {
     const restores = restoresOf(view, left)
     const isBlocked = forgets && left.every((id) => snapshotsInUse(view).includes(id))
     const message = [
-      `the damaged data of ${countText(left.length, 'snapshot')} could not be stored again: ${names(left)}`,
+      `the damaged data of ${countText(left.length, 'snapshot')} could not be stored again: ${names(left, "not this cluster's, or unreadable")}`,
       ...(isBlocked ? [] : [advice]),
       ...(restores ? [`A snapshot is not removed while a restore needs it: run ${restores} first`] : []),
     ].join('. ')
@@ -79,7 +79,7 @@ export async function endDamage(context: StepContext): Promise<string> {
       ? undefined
       : { damage: undefined, readBack: readBack && { ...readBack, damage: undefined }, repairCount: repairCount + 1 },
   )
-  const removed = forgotten.length > 0 ? `removed ${names(forgotten)}; ` : ''
+  const removed = forgotten.length > 0 ? `removed ${names(forgotten, 'unreadable')}; ` : ''
   return `${removed}the repository is whole`
 }
 
@@ -100,7 +100,7 @@ function restoresOf(view: StoreView, ids: readonly string[]): string {
   return commands.size > 0 ? someOf([...commands], NAMED) : ''
 }
 
-function nameOf(id: string, snapshot: Snapshot | undefined): string {
-  const what = !snapshot ? "not this cluster's, or unreadable" : snapshot.kind === 'state' ? 'state' : snapshot.name
+function nameOf(id: string, snapshot: Snapshot | undefined, unlisted: string): string {
+  const what = !snapshot ? unlisted : snapshot.kind === 'state' ? 'state' : snapshot.name
   return `${id.slice(0, 8)} (${what})`
 }
