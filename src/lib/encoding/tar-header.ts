@@ -31,6 +31,9 @@ export interface TarHeader {
   readonly mtime: number
 }
 
+/** Keys have one character for each byte. */
+export type PaxRecords = ReadonlyMap<string, Buffer>
+
 type Field = readonly [offset: number, length: number]
 
 const NUMBERS = { mode: [100, 8], uid: [108, 8], gid: [116, 8], size: [124, 12], mtime: [136, 12] } as const
@@ -56,13 +59,44 @@ export function encodeHeader(header: TarHeader & { readonly type: Flagged }): Bu
     if (bytes.copy(block, offset, 0, length) < bytes.length) records.push(paxRecord(key, bytes))
   }
   for (const key of NUMBER_KEYS) {
-    const fits = header[key] >= 0 && header[key] < 8 ** (NUMBERS[key][1] - 1)
+    const fits = isOctal(header[key], NUMBERS[key])
     writeNumber(block, NUMBERS[key], fits ? header[key] : 0)
     if (!fits) records.push(paxRecord(key, Buffer.from(String(header[key]))))
   }
   block[FLAG_AT] = FLAGS[header.type].charCodeAt(0)
   block.write(USTAR, MAGIC[0], 'latin1')
   writeNumber(block, CHECKSUM, checksumOf(block))
+  return withRecords(records, block)
+}
+
+/** Whether all numbers fit into a block as octal digits. */
+export function fitsHeader(header: TarHeader): boolean {
+  return NUMBER_KEYS.every((key) => isOctal(header[key], NUMBERS[key]))
+}
+
+/**
+ * A pax entry with the records, and a copy of the block with the header's numbers and the name of the record `path`. A number that does
+ * not fit stands in the block in GNU's binary form, for a reader that ignores its record.
+ */
+export function changedHeader(original: Buffer, header: TarHeader, records: PaxRecords): Buffer {
+  const block = Buffer.from(original)
+  const path = records.get('path')
+  if (path) {
+    for (const [offset, length] of [NAME, PREFIX]) block.fill(0, offset, offset + length)
+    path.copy(block, NAME[0], 0, NAME[1])
+  }
+  for (const key of NUMBER_KEYS) writeNumber(block, NUMBERS[key], Math.floor(header[key]))
+  writeNumber(block, CHECKSUM, checksumOf(block))
+  const all = new Map(records)
+  if (isOctal(header.size, NUMBERS.size)) all.delete('size')
+  else all.set('size', Buffer.from(String(header.size)))
+  return withRecords(
+    [...all].map(([key, value]) => paxRecord(key, value)),
+    block,
+  )
+}
+
+function withRecords(records: readonly Buffer[], block: Buffer): Buffer {
   if (records.length === 0) return block
   const body = Buffer.concat(records)
   const pax = { name: 'PaxHeader', type: 'pax', linkname: '', mode: 0, uid: 0, gid: 0, mtime: 0 } as const
@@ -95,16 +129,29 @@ export function decodeHeader(block: Buffer): TarHeader | undefined {
 /** What the body of such an entry says about the entry that follows. @throws {Error} if it is damaged */
 export function decodeExtension(type: 'pax' | 'long-name' | 'long-link', body: Buffer): Partial<TarHeader> {
   if (type !== 'pax') return { [type === 'long-name' ? 'name' : 'linkname']: readText(body, [0, body.length]) }
+  return fieldsOf(decodeRecords(body))
+}
+
+/** @throws {Error} if the body of the pax entry is damaged */
+export function decodeRecords(body: Buffer): PaxRecords {
+  const records = new Map<string, Buffer>()
+  for (let at = 0; at < body.length; ) {
+    const [space, equals] = [body.indexOf(0x20, at), body.indexOf(0x3d, at)]
+    const end = at + Number(body.toString('latin1', at, space))
+    if (!(space > at && space < equals && equals < end && body[end - 1] === 0x0a)) throw damaged()
+    records.set(body.toString('latin1', space + 1, equals), body.subarray(equals + 1, end - 1))
+    at = end
+  }
+  return records
+}
+
+/** @throws {Error} if a number is damaged */
+export function fieldsOf(records: PaxRecords): Partial<TarHeader> {
   const fields: { -readonly [Key in keyof TarHeader]?: TarHeader[Key] } = {}
-  for (let rest = body; rest.length > 0; ) {
-    const [space, equals] = [rest.indexOf(' '), rest.indexOf('=')]
-    const length = Number(rest.toString('latin1', 0, space))
-    if (!(space > 0 && space < equals && equals < length && rest[length - 1] === 0x0a)) throw damaged()
-    const [key, value] = [rest.toString('latin1', space + 1, equals), decodeName(rest.subarray(equals + 1, length - 1))]
-    if (key === 'path') fields.name = value
-    else if (key === 'linkpath') fields.linkname = value
-    else if (key === 'uid' || key === 'gid' || key === 'size' || key === 'mtime') fields[key] = Number(value)
-    rest = rest.subarray(length)
+  for (const [key, value] of records) {
+    if (key === 'path') fields.name = decodeName(value)
+    else if (key === 'linkpath') fields.linkname = decodeName(value)
+    else if (key === 'uid' || key === 'gid' || key === 'size' || key === 'mtime') fields[key] = Number(value.toString())
   }
   return checked(fields)
 }
@@ -120,7 +167,7 @@ function checked<Fields extends Partial<TarHeader>>(fields: Fields): Fields {
 function paxRecord(key: string, value: Buffer): Buffer {
   const rest = ` ${key}=\n`.length + value.length
   const length = rest + String(rest + String(rest).length).length
-  return Buffer.concat([Buffer.from(`${length} ${key}=`), value, Buffer.from('\n')])
+  return Buffer.concat([Buffer.from(`${length} ${key}=`, 'latin1'), value, Buffer.from('\n')])
 }
 
 /** The checksum's own field counts as spaces. */
@@ -131,8 +178,19 @@ function checksumOf(block: Buffer): number {
   return sum
 }
 
-function writeNumber(block: Buffer, [offset, length]: Field, value: number): void {
-  block.write(value.toString(8).padStart(length - 1, '0'), offset, 'latin1')
+function isOctal(value: number, [, length]: Field): boolean {
+  return value >= 0 && value < 8 ** (length - 1)
+}
+
+function writeNumber(block: Buffer, field: Field, value: number): void {
+  const [offset, length] = field
+  if (isOctal(value, field)) block.write(`${value.toString(8).padStart(length - 1, '0')}\0`, offset, 'latin1')
+  else
+    block.write(
+      (BigInt.asUintN(8 * length, BigInt(value)) | (1n << BigInt(8 * length - 1))).toString(16),
+      offset,
+      'hex',
+    )
 }
 
 /** Octal digits or, if the first bit is set, GNU's binary number. */
