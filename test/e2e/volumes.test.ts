@@ -190,6 +190,31 @@ soakTest('a backup of a volume in use is restored whole, and a damaged one chang
   t.match(again.stdout, /Its previous data is kept as keep_other\.replaced-/)
 })
 
+soakTest("an archive unpacks with BusyBox's tar, and only a sparse one leaves the holes out", async (t) => {
+  const files = 'find . -type f -exec cksum {} + | sort | cat -v'
+  await n3.docker(['volume', 'create', 'keep_unpacked'])
+  await lab.swarmctl(`volume backup --output ${archive} keep_other`)
+  const before = await inVolume(n3, files, 'keep_other')
+  t.equal(await inVolume(n3, `busybox tar -xf ${archive} && ${files}`, 'keep_unpacked'), before)
+  await lab.swarmctl(`volume backup --sparse --output ${archive} keep_other`)
+  t.ok(statSync(archive).size < 4_000_000)
+  await lab.swarmctl(`volume restore --input ${archive} n3/keep_unpacked`)
+  t.equal(await inVolume(n3, DESCRIBE, 'keep_unpacked'), await inVolume(n3, DESCRIBE, 'keep_other'))
+})
+
+soakTest('an archive with a folder around the data needs a flag', async (t) => {
+  const before = await inVolume(n3, DESCRIBE, 'keep_other')
+  const flags = "--format=posix --sparse --acls --xattrs --xattrs-include='*' --transform 's,^.,./backup/data,S'"
+  await inVolume(n3, `tar -czf ${archive} ${flags} .`, 'keep_other')
+  const refusal = await lab.refusal('volume restore keep_other', readFileSync(archive))
+  t.match(refusal, /only the folder "backup\/data".*--strip-components=2.*--keep-folder/)
+  t.equal(await inVolume(n3, DESCRIBE, 'keep_other'), before)
+  await lab.swarmctl(`volume restore --keep-folder --input ${archive} keep_other`)
+  t.equal(await inVolume(n3, 'ls', 'keep_other'), 'backup\n')
+  await lab.swarmctl(`volume restore --strip-components=2 --input ${archive} keep_other`)
+  t.equal(await inVolume(n3, DESCRIBE, 'keep_other'), before)
+})
+
 soakTest('a volume that was removed by hand is not replaced by an empty one', async (t) => {
   const before = await inVolume(n2, DESCRIBE)
   await lab.swarmctl('service scale --detach keep=0')

@@ -14,6 +14,7 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { isEmpty, syncDisk, withDiskReserve } from './directories.ts'
 import { editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
+import { refuseExtraFolder, stripFolders } from './extra-folder.ts'
 import type { VolumeCatalog } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { VolumeDisk } from './volume-disk.ts'
@@ -22,7 +23,7 @@ import type { VolumeLocks } from './volume-locks.ts'
 import type { WriterPauses } from './writer-pauses.ts'
 
 export interface VolumeArchivesOptions {
-  readonly catalog: Pick<VolumeCatalog, 'directoryOf' | 'hasData' | 'install' | 'update'>
+  readonly catalog: Pick<VolumeCatalog, 'absence' | 'directoryOf' | 'hasData' | 'install' | 'update'>
   readonly containers: Pick<VolumeContainers, 'isWritten' | 'requireUnwritten'>
   readonly freezer: Pick<VolumeFreezer, 'hook' | 'freezeLocally' | 'localCopiesIn'>
   readonly pauses: Pick<WriterPauses, 'whilePaused'>
@@ -30,6 +31,18 @@ export interface VolumeArchivesOptions {
   readonly locks: Pick<VolumeLocks, 'volumes' | 'catalog'>
   readonly clock: Clock
   readonly random: Random
+}
+
+interface RestoreOptions {
+  readonly labels: Labels
+  /** the lineage of a lost volume that this one replaces */
+  readonly lost: Lineage | undefined
+  /** fails if the volume has data already */
+  readonly isFill?: boolean
+  /** how many folders around the data are dropped */
+  readonly strip?: number
+  /** fails if the data seems to lie in a folder of the archive */
+  readonly checksFolder?: boolean
 }
 
 const EDIT_PAUSE_MS = 30_000
@@ -73,17 +86,11 @@ export class VolumeArchives {
 
   /**
    * Replaces the volume's data with a tar stream, once the whole stream is on the disk.
-   * @param lost the lineage of a lost volume that this one replaces
-   * @param isFill if true, the restore fails when the volume has data already
    * @returns the name under which the previous data is kept; empty if there was none
    */
   async restore(
     { name, stamp }: RequiredVolume,
-    {
-      labels,
-      lost,
-      isFill,
-    }: { readonly labels: Labels; readonly lost: Lineage | undefined; readonly isFill?: boolean },
+    { labels, lost, isFill, strip = 0, checksFolder }: RestoreOptions,
     input: Readable,
     signal: AbortSignal,
   ): Promise<string> {
@@ -91,8 +98,13 @@ export class VolumeArchives {
     await this.#options.containers.requireUnwritten([name])
     return this.#options.disk.withScratch(async (scratch, disk) => {
       const files = join(scratch, 'data')
-      await mkdir(files, { mode: 0o755 })
-      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(files, input, sparing))
+      const whole = strip > 0 ? join(scratch, 'archive') : files
+      await mkdir(whole, { mode: 0o755 })
+      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(whole, input, sparing))
+      if (strip > 0) await stripFolders(whole, strip, files)
+      const present = { name, stamp: '' }
+      if (checksFolder && !(await this.#options.catalog.absence(present)))
+        await refuseExtraFolder(files, await this.directoryOf(present), name)
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
       const install = async (): Promise<boolean> => {

@@ -5,13 +5,17 @@ import { dirname } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
+import { LEVELS } from '../../../api/feature-levels.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
+import { plainTar, sparseTar } from '../../../lib/encoding/plain-tar.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { syncFolder, syncOutput } from '../../../lib/files/durable-file.ts'
 import type { Context } from '../../command.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { featureLevel } from '../stack/feature-level.ts'
 import { volumePath } from './transfers.ts'
 
 const GZIP_FIRST_BYTE = 0x1f
@@ -36,10 +40,12 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
   if (path !== '-') await checkFolder(path)
   const client = await context.client()
   const archive = await client.stream('GET', `${volumePath(volume)}/archive`, { lasts: 'long' })
+  // The node always sends sparse entries, so that no hole travels.
+  const chunks = flags.on('sparse') ? archive : plainTar(archive)
   if (path === '-') context.endWithReader(BROKEN_PIPE)
   try {
-    if (path !== '-') return await save(archive, path)
-    await pipeline(archive, context.stdout, { end: false })
+    if (path !== '-') return await save(chunks, path)
+    await pipeline(chunks, context.stdout, { end: false })
     syncOutput(context.stdout)
   } catch (error) {
     archive.destroy()
@@ -59,7 +65,7 @@ async function checkFolder(path: string): Promise<void> {
 }
 
 /** Writes the archive to a temporary file and then renames it, so that an earlier backup at `path` stays until the new one is complete. */
-async function save(archive: Readable, path: string): Promise<void> {
+async function save(archive: AsyncIterable<Buffer>, path: string): Promise<void> {
   const existing = await stat(path).catch(() => undefined)
   if (existing && !existing.isFile()) throw new Error(`${path} is not a regular file`)
   const partial = `${path}.partial`
@@ -79,7 +85,10 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
   const path = flags.text('input') || '-'
   if (path === '-' && context.stdin.isTTY)
     throw new CliError('requested restore from stdin, but stdin is a terminal: use -i FILE, or redirect')
+  if (flags.changed('strip-components') && flags.on('keep-folder'))
+    throw new CliError('--strip-components and --keep-folder cannot be used together')
   const client = await context.client()
+  const query = await folderQuery(client, flags)
   const body = new PassThrough()
   const over = new AbortController()
   const reading = feed(path, context.stdin, body).catch((error: unknown) => {
@@ -87,6 +96,7 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
   })
   try {
     const sending = client.json<{ KeptAs: string }>('PUT', `${volumePath(volume)}/archive`, {
+      query,
       body,
       signal: over.signal,
       lasts: 'long',
@@ -105,6 +115,17 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
     over.abort()
     body.destroy()
   }
+}
+
+/** What the node does with a folder around the data. */
+async function folderQuery(client: ApiClient, flags: Flags): Promise<Readonly<Record<string, string | boolean>>> {
+  const strip = flags.uint('strip-components')
+  if (strip === undefined) return flags.on('keep-folder') ? {} : { 'check-folder': true }
+  // An older manager would ignore the number.
+  if (strip === 0 || (await featureLevel(client)) >= LEVELS.stopTimes) return { strip: String(strip) }
+  throw new CliError(
+    `--strip-components needs feature level ${LEVELS.stopTimes}: upgrade swarmd on every manager. Nothing was changed.`,
+  )
 }
 
 type Place = Pick<VolumeJson, 'Node' | 'NodeID' | 'Name' | 'Slots' | 'State'>
@@ -140,5 +161,5 @@ async function feed(path: string, stdin: Readable, body: PassThrough): Promise<v
     yield first.value as Buffer
     yield* chunks
   }
-  await pipeline(all, first.value[0] === GZIP_FIRST_BYTE ? createGunzip() : new PassThrough(), body)
+  await pipeline(all, first.value[0] === GZIP_FIRST_BYTE ? createGunzip() : new PassThrough(), sparseTar, body)
 }

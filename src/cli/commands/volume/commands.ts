@@ -16,6 +16,7 @@ import {
   quietFlag,
   switchType,
   textType,
+  uintType,
 } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { inspect } from '../../output/inspect.ts'
@@ -185,7 +186,14 @@ export const volumeCommands: readonly Command[] = [
     summary: 'Export one volume as a tar archive, while its tasks run',
     seeAlso: WHICH_BACKUP,
     examples: `  ${PROGRAM} volume backup shop_data | gzip > shop_data.tar.gz`,
-    flags: [{ name: 'output', short: 'o', type: textType, help: 'Write to a file, instead of STDOUT' }],
+    flags: [
+      { name: 'output', short: 'o', type: textType, help: 'Write to a file, instead of STDOUT' },
+      {
+        name: 'sparse',
+        type: switchType,
+        help: "Leave the holes of files out of the archive, which BusyBox's tar then cannot unpack",
+      },
+    ],
     operands: { min: 1, max: 1 },
     run: backUp,
   },
@@ -270,7 +278,19 @@ export const volumeCommands: readonly Command[] = [
     examples: `  ${PROGRAM} service scale shop_db=0
   ${PROGRAM} volume restore -i shop_data.tar.gz shop_data
   ${PROGRAM} service scale shop_db=1`,
-    flags: [{ name: 'input', short: 'i', type: textType, help: 'Read from a .tar or .tar.gz file, instead of STDIN' }],
+    flags: [
+      { name: 'input', short: 'i', type: textType, help: 'Read from a .tar or .tar.gz file, instead of STDIN' },
+      {
+        name: 'keep-folder',
+        type: switchType,
+        help: "Restore the archive's only folder as a folder, even if it holds what the volume has at its root",
+      },
+      {
+        name: 'strip-components',
+        type: uintType,
+        help: 'Restore the contents of the folder that is this many levels down in the archive',
+      },
+    ],
     operands: { min: 1, max: 1 },
     run: restore,
   },

@@ -34,7 +34,7 @@ import { compareFiles } from '../../../../worker/volumes/edited-files.ts'
 import { Engine } from '../../../engine/engine.ts'
 import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
 import { passThrough } from '../../engine/pass-through.ts'
-import { type Call, decodeJson, parameter, sendJson } from '../../http/call.ts'
+import { type Call, decodeJson, flagParameter, parameter, sendJson } from '../../http/call.ts'
 import { callerHeader } from '../../http/passed-headers.ts'
 import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
@@ -51,6 +51,10 @@ interface ArchiveOptions {
   readonly MaxPauseMs?: number
   /** The archive may only create the volume. */
   readonly IsFill?: boolean
+  /** How many folders around the data are dropped. */
+  readonly Strip?: number
+  /** The archive is refused if its data seems to lie in a folder. A node below level 18 ignores this. */
+  readonly ChecksFolder?: boolean
 }
 
 const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
@@ -60,6 +64,8 @@ const optionsDecoder: Decoder<ArchiveOptions> = object<ArchiveOptions>({
   Hook: text,
   MaxPauseMs: count,
   IsFill: flag,
+  Strip: count,
+  ChecksFolder: flag,
 })
 
 const compareDecoder = object<CompareFilesRequest>({
@@ -98,11 +104,13 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
         object: 'volume',
         recorded: true,
         streamsBody: true,
-        purpose: 'Replaces the data of a volume, and keeps the former data. `NODE/NAME` may name a new volume.',
+        purpose:
+          'Replaces the data of a volume, and keeps the former data. `NODE/NAME` may name a new volume. `strip` drops that many folders around the data. `check-folder` refuses an archive whose only folder holds what the volume has at its root.',
         body: 'a tar archive',
         answer: '{ KeptAs }',
       },
-      (call, { view }) => passOn(server, call, view, restorePlace),
+      (call, { view }) =>
+        passOn(server, call, view, (_, input) => withFolderChoice(view, restorePlace(view, input), call)),
     ),
     managerRoute(
       'PUT',
@@ -230,6 +238,16 @@ function restorePlace(view: StoreView, input: string): Place {
   }
 }
 
+function withFolderChoice(view: StoreView, place: Place, call: Call): Place {
+  const strip = parameter(call, 'strip') || '0'
+  if (!/^\d{1,2}$/.test(strip)) throw refusal('the number of folders to strip must be from 0 to 99')
+  const Strip = Number(strip)
+  // An older node would ignore `Strip`, and restore the folder.
+  if (Strip > 0 && (view.get('node', place.nodeId)?.olderLevel ?? LEVELS.stopTimes) < LEVELS.stopTimes)
+    throw new CodedError('CONFLICT', `the swarmd of node ${nodeName(view, place.nodeId)} is too old to strip folders`)
+  return { ...place, options: { ...place.options, Strip, ChecksFolder: flagParameter(call, 'check-folder') } }
+}
+
 /** @param input NODE/NAME */
 function fillPlace(view: StoreView, input: string, labelsJson: string): Place {
   const [reference = '', name = ''] = input.split(/\/(.*)/)
@@ -294,11 +312,23 @@ async function backUp(server: Server, call: Call): Promise<void> {
 }
 
 async function restore(server: Server, call: Call): Promise<void> {
-  const { Stamp: stamp = '', Labels = {}, Lineage, IsFill: isFill = false } = optionsOf(call)
+  const {
+    Stamp: stamp = '',
+    Labels = {},
+    Lineage,
+    IsFill: isFill = false,
+    Strip = 0,
+    ChecksFolder = false,
+  } = optionsOf(call)
   const lost = parseLineage(tryJson(Lineage ?? 'null'))
   const KeptAs = await server.cluster
     .nodeVolumes()
-    .restore({ name: checkedName(call.id), stamp }, { labels: Labels, lost, isFill }, call.request, call.signal)
+    .restore(
+      { name: checkedName(call.id), stamp },
+      { labels: Labels, lost, isFill, strip: Strip, checksFolder: ChecksFolder },
+      call.request,
+      call.signal,
+    )
   sendJson(call, 200, { KeptAs })
 }
 
