@@ -16,7 +16,9 @@ const FILL = `long=$(printf 'n%.0s' {1..150}); mkdir $long
   for at in $(seq 0 2 200); do echo $at | dd of=$long/$long bs=4096 seek=$at conv=notrunc status=none; done
   ln $long/$long $long/z; ln -s $long/$long link; cp --sparse=always wal $'Z\\xfcrich\\n'; cp --sparse=always wal Genève
   head -c 100000 /dev/zero >zeros; mkfifo fifo; touch -d 1960-01-01 old`
-const CONTENT = `find . ! -type d -printf '%p %y %m %n %s %Ts %l\\n' | sort | cat -v; find . -type f -exec cksum {} + | sort | cat -v`
+/** BusyBox gives a symbolic link no time. */
+const CONTENT = `find . -type l -printf '%p %l\\n' -o ! -type d -printf '%p %y %m %n %s %Ts\\n' | sort | cat -v
+  find . -type f -exec cksum {} + | sort | cat -v`
 const HOLES = `sync -f .; find . -type f -printf '%p %b %T@\\n' | sort | cat -v`
 const CREATE = 'tar --create --format=posix --sparse --numeric-owner --file=-'
 const BUSYBOX = { skip: spawnSync('busybox', ['true']).status !== 0 && 'busybox is not installed' }
