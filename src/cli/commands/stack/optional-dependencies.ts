@@ -4,7 +4,7 @@ import { LEVELS } from '../../../api/feature-levels.ts'
 import { OPTIONAL_DEPENDENCIES_LABEL } from '../../../api/stacks/depends-on.ts'
 import type { WantedService } from '../../../api/stacks/stack-plan.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { featureLevel } from './feature-level.ts'
+import { featureLevel } from '../../docker/feature-level.ts'
 
 /** The services, without the label if the cluster does not know it. */
 export async function withKnownDependencies(

@@ -6,9 +6,9 @@ import { isTerminal } from '../../../api/spec.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { DEFAULT_STOP_GRACE_NS } from '../../../api/validation/defaults.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { featureLevel } from '../../docker/feature-level.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf } from '../../line/flags.ts'
-import { featureLevel } from './feature-level.ts'
 
 /**
  * The time to send with a request; undefined if there is none, or the cluster is too old for it and no task needs it.

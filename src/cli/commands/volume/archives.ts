@@ -12,10 +12,10 @@ import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { syncFolder, syncOutput } from '../../../lib/files/durable-file.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { featureLevel } from '../../docker/feature-level.ts'
 import { BROKEN_PIPE, CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { featureLevel } from '../stack/feature-level.ts'
 import { volumePath } from './transfers.ts'
 
 const GZIP_FIRST_BYTE = 0x1f
