@@ -22,7 +22,6 @@ const strict = (message: string): string => `case $1 in snapshots|forget|stats) 
 const RESTICS = [
   ["Debian's restic", `exec ${INSTALLED} "$@"`],
   ['a recent restic', NEW_RESTIC && `exec ${NEW_RESTIC} "$@"`],
-  ['a strict restic', strict('$lost')],
   ['a strict restic that names no snapshot', strict('invalid data returned')],
 ] as const
 
@@ -83,7 +82,7 @@ async function withDamage(t: Test): Promise<void> {
 }
 
 t.setTimeout(3_600_000)
-for (const [name, script] of sampler(t)(RESTICS))
+for (const [name, script] of [['a strict restic', strict('$lost')], ...sampler(t)(RESTICS)])
   t.test(
     `damaged and missing snapshots, with ${name}`,
     { skip: !script && 'it comes from conda-forge', timeout: 600_000 },
