@@ -97,6 +97,14 @@ t.test('the recovered cluster remembers the damage that its recovery has met', a
   t.match(requireRepository(cluster.store).damage, { message: 'a bad pack' })
 })
 
+t.test('a recovery warns of an unreadable snapshot, and remembers it as damage', async (t) => {
+  const { cluster, recover } = await recoveringNode(t, new Map([...STATES].slice(0, 1)), {
+    unreadableId: 'e'.repeat(64),
+  })
+  t.match(await recover('--cluster cluster'), { code: 0, output: 'skipped 1 unreadable snapshot (eeeeeeee)' })
+  t.match(requireRepository(cluster.store).damage, { message: '1 snapshot cannot be read (eeeeeeee)' })
+})
+
 t.test('the report waits until the node has told its host name', async (t) => {
   const { cluster, recover } = await recoveringNode(t, STATES)
   const restore = cluster.restore.bind(cluster)

@@ -11,6 +11,7 @@ import type { GoStruct } from '../../lib/go-text/template/value.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
+import { featureLevel } from '../docker/feature-level.ts'
 import { CliError } from '../line/cli-error.ts'
 import {
   type Flags,
@@ -28,7 +29,6 @@ import { joinLabels, type Listing, printListing, row } from '../output/listing.t
 import type { StructShape } from '../output/shapes/shape.ts'
 import { configShape, secretShape } from '../output/shapes/swarm.ts'
 import { refuseFormatAfterPretty, removeAll, warnAboutLabels } from './shared.ts'
-import { featureLevel } from './stack/feature-level.ts'
 
 export interface PayloadKind {
   readonly kind: 'secret' | 'config'

@@ -37,6 +37,8 @@ export const WORKERS_IMAGE = {
 interface Faults {
   /** the snapshot that cannot be read */
   readonly damagedId?: string
+  /** a further snapshot, whose own file cannot be read */
+  readonly unreadableId?: string
   /** what restic says at each read */
   readonly complaint?: string
 }
@@ -45,14 +47,16 @@ interface Faults {
 export async function recoveringNode(
   t: Teardown,
   states: ReadonlyMap<StateSnapshot, Buffer>,
-  { damagedId, complaint }: Faults = {},
+  { damagedId, unreadableId, complaint }: Faults = {},
 ) {
   const { cluster, socket, folder } = await serveApi(t)
   cluster.restic = () => ({
     open: async ({ addedPassword }) => ({ id: 'repository', isNew: false, ...(addedPassword && { keyId: 'added' }) }),
     probe: () => Promise.reject(repositoryError('REPOSITORY_PASSWORD', 'no key')),
-    list: async () =>
-      [...states.keys()].map((one) => ({ id: one.id, time: formatTime(one.timeMs), tags: tagsOf(one, one) })),
+    list: async (_command, _signal, onUnreadable) => {
+      if (unreadableId) onUnreadable?.([unreadableId])
+      return [...states.keys()].map((one) => ({ id: one.id, time: formatTime(one.timeMs), tags: tagsOf(one, one) }))
+    },
     fetchFile: async ({ repository, snapshotId, name }, output) => {
       if (complaint) throw resticFailure({ code: 1, complaints: [complaint] }, repository)
       const [, file = image.archive] = [...states].find(([{ id }]) => id === snapshotId) ?? []

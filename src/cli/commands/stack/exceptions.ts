@@ -4,10 +4,10 @@ import { LEVELS } from '../../../api/feature-levels.ts'
 import type { ChangedExceptionsJson, ExceptionsJson, StackJson } from '../../../api/rbac/exceptions-json.ts'
 import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import type { Command, Context } from '../../command.ts'
+import { featureLevel } from '../../docker/feature-level.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flag, type Flags, formatFlag, listType } from '../../line/flags.ts'
 import { renderListing, row } from '../../output/listing.ts'
-import { featureLevel } from './feature-level.ts'
 import { checkStackName } from './stack-objects.ts'
 
 const FLAGS: readonly Flag[] = [
