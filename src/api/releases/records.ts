@@ -52,6 +52,8 @@ export interface ReleaseStep {
   readonly crashingSince?: string
   /** The crashes have gone on after `recheckedAt`, so the release's time limit no longer grows for a trial. */
   readonly keepsCrashing?: true
+  /** The service's crashes do not count for now, because this service, which it needs, has been slow to listen. */
+  readonly awaitedListener?: string
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string
   /** The step has failed after it had created its service. If the service is missing, somebody has removed it. */
@@ -115,6 +117,8 @@ export interface ReleaseRecord {
   readonly timeoutMs: number
   /** replaces the grace period of the tasks that the release replaces or scales down */
   readonly stopGraceMs?: number
+  /** as `DeployRequest.FirstStartMs` */
+  readonly firstStartMs?: number
   /** as `DeployRequest.Optional` */
   readonly optional?: readonly string[]
 }
