@@ -106,6 +106,11 @@ export interface Cluster extends Base {
    * have reported again (`Node.surveyedIn`).
    */
   readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
+  /**
+   * The last host name of each pin's node, by `pinKey`, if it is not the pin's own. It outlives the node, so that the machine gets its
+   * projects back when it joins again or is recovered.
+   */
+  readonly pinnedHostnames?: Readonly<Record<string, string>>
 }
 
 export interface Node extends Base {
@@ -190,6 +195,10 @@ export interface Node extends Base {
   readonly olderLevel?: number
   /** another machine that runs with this node's identity, and that the leader refuses; undefined if there is none */
   readonly clone?: CloneRecord
+  /** the pins of projects about which the node's host name says the wrong thing, because names have changed; see `PinMark` */
+  readonly pinMarks?: Readonly<Record<string, 'own' | 'borrowed' | 'foreign'>>
+  /** its last few host names, oldest first */
+  readonly formerHostnames?: readonly string[]
 }
 
 export interface VirtualIp {

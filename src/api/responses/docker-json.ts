@@ -117,6 +117,9 @@ export interface NodeJson extends ObjectJson {
   readonly Description?: NodeDescription
   readonly Status?: { readonly State?: NodeState; readonly Message?: string; readonly Addr?: string }
   readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string; readonly Addr?: string }
+  /** Only swarmd sends these two fields, and only after a change of host names. See Node in src/api/objects.ts. */
+  readonly FormerHostnames?: readonly string[]
+  readonly PinMarks?: Readonly<Record<string, 'own' | 'borrowed' | 'foreign'>>
 }
 
 /** A secret or a config. Only configs have `Spec.Data` in responses. */

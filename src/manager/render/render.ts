@@ -359,6 +359,8 @@ const encodeBareNode = encodedOnce((stored: Node) => {
       ...withMessage(stored),
       Addr: status.address,
     },
+    ...(stored.formerHostnames && { FormerHostnames: stored.formerHostnames }),
+    ...(stored.pinMarks && { PinMarks: stored.pinMarks }),
   }
 })
 
