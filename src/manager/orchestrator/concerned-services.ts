@@ -52,5 +52,13 @@ function* ofNode(event: StoreEvent, view: StoreView, globals: Iterable<string>):
 
 /** What decides whether the node keeps its tasks, and whether it runs those of global services. */
 function traitsOf(node: Node | undefined): readonly unknown[] {
-  return [isDown(node), node?.role, node?.status.address, node?.spec, node?.description, node?.stoppingTaskIds]
+  return [
+    isDown(node),
+    node?.role,
+    node?.status.address,
+    node?.spec,
+    node?.description,
+    node?.stoppingTaskIds,
+    node?.pinMarks,
+  ]
 }
