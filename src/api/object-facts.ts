@@ -93,7 +93,7 @@ export function isFenced(task: Task): boolean {
 }
 
 /** Whether the task can write data to a named volume or a folder of its machine, also on shared storage. */
-export function writesToMount({ spec }: Task): boolean {
+export function writesToMount({ spec }: Pick<Task, 'spec'>): boolean {
   return (spec.ContainerSpec?.Mounts ?? []).some(
     ({ Type = 'volume', Source, ReadOnly }) =>
       Source && !ReadOnly && (Type === 'volume' || (Type === 'bind' && !isSystemPath(Source))),

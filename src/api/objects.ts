@@ -392,6 +392,8 @@ export interface UpdateProgress {
   readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
   /** Only while `waitsFor` is `port`: the key of the slot whose new task has not opened its port. */
   readonly waitsForSlot?: string
+  /** Only while `waitsFor` is `port`: when the time for opening the port ends (RFC 3339). An older leader stores none. */
+  readonly waitsUntil?: string
   /**
    * Only while `waitsFor` is `port`: the time for opening the port is over, but the update waits on, because the task may be migrating
    * data. A rollback would start the old version on half-migrated data (manager/tasks/may-be-migrating.ts).
@@ -455,6 +457,8 @@ export interface TaskStatus {
    * Time limits grow by this much, or they would fail a task that only waits for its next check. An older leader drops it.
    */
   readonly checkWaitMs?: number
+  /** When the container has started (RFC 3339). Only reported while a starting task fails its check. An older leader drops it. */
+  readonly startedAt?: string
   /** the start period of the image's health check, if the spec sets none */
   readonly imageStartPeriodMs?: number
   /** the interval of the image's health check, if the spec sets none. An older leader drops it. */
@@ -614,6 +618,13 @@ export interface Task extends Base {
    * or after LISTEN_MAX_MS. Otherwise the update could stop the next replica while this one does not answer yet.
    */
   readonly followsListener?: true
+  /** Replaces the label `io.swarmctl.first-start` that the task was created with. From feature level 18 on, like the next field. */
+  readonly givenFirstStartMs?: number
+  /**
+   * The ports of its predecessor, if a failure rolls the update back and the task cannot be migrating data. Its first start is over when
+   * its health check has used up its retries while it listens on all of them. An older worker ignores this.
+   */
+  readonly failsOnPorts?: readonly number[]
   /**
    * The task may get traffic while it is still `starting`, because it has passed its early health check while no other replica served. This
    * is stored, so that the task keeps its clients when another replica comes up. Read it with `hasEarlyTraffic`.

@@ -35,6 +35,8 @@ export interface ObservedContainer {
   readonly intervalMs?: number
   /** the last health check, if it has failed; its output may contain secrets */
   readonly failedCheck?: FailedCheck
+  /** set while the engine's checks fail, if the container has time for a first start */
+  readonly streak?: FailingStreak
   /** set if the kernel's OOM killer has killed one of the container's processes */
   readonly outOfMemory?: NonNullable<TaskCause['OutOfMemory']>
   /** set if the container has exited because its engine or its machine has stopped */
@@ -45,6 +47,16 @@ export interface ObservedContainer {
   readonly exposedPorts?: readonly number[]
   /** set if the container has `pre_stop` hooks; valid once it has started */
   readonly hasPreStop?: true
+}
+
+/** The engine's health checks that have failed in a row. */
+export interface FailingStreak {
+  /** without those of the start period */
+  readonly failures: number
+  /** so many failures make the container unhealthy */
+  readonly retries: number
+  /** when the last few checks began, in wall time */
+  readonly startsMs: readonly number[]
 }
 
 /** A running container of a service of Docker Compose. */

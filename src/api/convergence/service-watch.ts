@@ -76,6 +76,8 @@ export type Stage =
       readonly next?: string
       readonly mayBeMigrating?: true
       readonly isOvertaken?: true
+      /** The cluster keeps restarting the tasks, so the failure may end by itself. */
+      readonly isCrashLoop?: true
     }
 
 export interface Look {
@@ -260,6 +262,7 @@ export class ServiceWatch {
     const states = tasks.map(({ ID, DesiredState, Status }) => `${ID} ${DesiredState} ${Status.State}`).sort()
     const awaited =
       awaitsStoppingTask(tasks, wallMs) ||
+      tasks.some(({ Status }) => parseTime(Status.FirstStartUntil ?? '') > wallMs) ||
       tasks.flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs))).some(({ Name }) => isAwaited?.get(Name))
     const lastedMs = this.#noProgress.lastedMs(
       `${stage.kind} ${awaited} ${service.UpdateStatus?.State} ${states.join()}`,
@@ -332,11 +335,8 @@ export class ServiceWatch {
       if (!hasFailed || times < FAILURES_IN_A_LOOP || isOld) continue
       const verb = last?.status.state === 'complete' ? 'ended' : 'failed'
       const reason = `a task ${verb} ${times} times in a row${last ? `: ${reasonOf(last)}` : ''}`
-      return failure(
-        reason,
-        failureHint(last),
-        `The cluster keeps trying: \`swarmctl service ps ${ref}\` shows its tasks`,
-      )
+      const next = `The cluster keeps trying: \`swarmctl service ps ${ref}\` shows its tasks`
+      return { ...failure(reason, failureHint(last), next), isCrashLoop: true }
     }
     return undefined
   }
@@ -446,7 +446,7 @@ function servicesOf(wait: SlotWait | undefined): readonly AwaitedService[] {
   return wait?.For === 'services' ? wait.Services : []
 }
 
-function failure(reason: string, hint: string | undefined, next?: string): Stage {
+function failure(reason: string, hint: string | undefined, next?: string): Stage & { readonly kind: 'failed' } {
   // Callers append a full stop to `next`.
   const advice = [hint, next].filter(Boolean).join(' ').replace(/\.$/, '')
   return { kind: 'failed', reason, ...(advice && { next: advice }) }

@@ -52,6 +52,11 @@ export interface DeployRequest extends ReleaseOptions {
   readonly StartEnded?: boolean
   /** Replaces the grace period of the tasks that the release replaces or scales down. Needs `LEVELS.stopTimes`. */
   readonly StopSeconds?: number
+  /**
+   * How long the release's new tasks may fail their health checks, in services whose `io.swarmctl.first-start` is the default of `up`. At
+   * most a day. Needs `LEVELS.stopTimes`.
+   */
+  readonly FirstStartMs?: number
   /** The names of services whose steps fail with their first failed or unhealthy task, because the client can do without them. */
   readonly Optional?: readonly string[]
 }
@@ -96,6 +101,8 @@ export interface ReleaseStepJson {
   readonly TimedOut?: true
   /** The service has crashed after it had converged, and the release waits to see whether it recovers. */
   readonly OnTrial?: true
+  /** The service's crashes do not count for now, because this service, which it needs, has been slow to listen. */
+  readonly AwaitedListener?: string
   /** the task whose output explains the failure */
   readonly TaskID?: string
 }

@@ -40,6 +40,8 @@ export interface ServiceJson extends ObjectJson {
   readonly UpdateWaitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
   /** The update has waited too long for a port. It does not fail, because the new task may be migrating data. */
   readonly UpdateOverdue?: true
+  /** While the update waits for a port, and is not overdue: when that time ends (RFC 3339). */
+  readonly UpdateWaitsUntil?: string
   /** Only swarmd sends this field: since when `compose stop` keeps the service from running. */
   readonly StoppedAt?: string
   /** Only swarmd sends this field: the time that the command behind the current update gives the old tasks to stop. */
@@ -91,6 +93,8 @@ export interface TaskJson extends ObjectJson {
     /** The task has passed its node's early check, and waits for the engine's. With `EarlyTraffic`, clients reach it meanwhile. */
     readonly AwaitsCheck?: true
     readonly EarlyTraffic?: true
+    /** The task has never passed its health check, and is stopped for that at this time at the latest (RFC 3339). */
+    readonly FirstStartUntil?: string
     /** the grace period, if the task has outlasted it and was killed; that is no failure */
     readonly KilledAfterMs?: number
     readonly ContainerStatus?: { readonly ContainerID?: string; readonly ExitCode?: number }

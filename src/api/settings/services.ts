@@ -118,7 +118,7 @@ export const SERVICE = {
   }),
   firstStart: row({
     label: 'io.swarmctl.first-start',
-    help: 'how long a task that has never been healthy may fail its health check, which runs every few seconds meanwhile; `up` sets 10m',
+    help: 'how long a task that has never been healthy may fail its health check, which runs every few seconds meanwhile; `up` sets 10m, which `--first-start` and an automatic rollback may shorten',
     format: LONG_DURATION,
     byDefault: '0s',
     level: LEVELS.projectHabits,

@@ -17,6 +17,7 @@ import { addressesOfPort } from '../../api/networks/publish-addresses.ts'
 import { awaitsAddresses, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { StoreObject, Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
+import { withGivenFirstStart } from '../../api/tasks/first-start.ts'
 import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
@@ -254,8 +255,9 @@ export class AssignmentSet {
     const level = this.#featureLevel
     const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
     const added = marksOf(view, task)
-    const { serviceLabels } = withPresentRole(view, task)
-    const role = serviceLabels === task.serviceLabels ? [] : [`database=${serviceLabels[DATABASE_LABEL] ?? ''}`]
+    const timed = withGivenFirstStart(task)
+    const { serviceLabels } = withPresentRole(view, timed)
+    const role = serviceLabels === timed.serviceLabels ? [] : [`database=${serviceLabels[DATABASE_LABEL] ?? ''}`]
     const successor = added.hasWaitingSuccessor ? ['successor'] : []
     const marks = [
       ...(added.isAwaitedToComplete ? ['awaited'] : []),

@@ -145,6 +145,7 @@ function parseStatus(value: unknown): StorableStatus {
     }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(health && { health }),
+    ...(status.startedAt !== undefined && { startedAt: text(status.startedAt, 'startedAt').slice(0, MAX_ID) }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {
       checkWaitMs: within(status.checkWaitMs, 0, CHECK_WAIT_MAX_MS, 'checkWaitMs'),

@@ -104,6 +104,14 @@ export class AwaitedPorts {
       : { awaitedPorts: awaited, ...(required && { publicPorts: required }), ...this.#silence() }
   }
 
+  /** Where the task's predecessor has listened, or was expected to if it never got that far; undefined if it is gone. */
+  ofPredecessor({ origin }: Task): readonly number[] | undefined {
+    const predecessor = this.#view.get('task', origin?.predecessorId ?? '')
+    return (
+      predecessor && this.#followingSpec(predecessor, predecessor.status.listeningPorts ?? predecessor.failsOnPorts)
+    )
+  }
+
   /** Marks a task if no replica serves because of their nodes: these are silent, or have rebooted during an update. */
   #silence(): Pick<Task, 'hasNoModel'> {
     if (this.#evidence().hasModels) return {}

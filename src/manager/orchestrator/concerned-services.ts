@@ -1,4 +1,4 @@
-// Says which services need a pass after a change of a task, a node or a volume. A needless pass only costs time, so all changes count but
+// Says which services need a pass after a change of a task, a node, a release or a volume. A needless pass only costs time, so all changes count but
 // the few kinds that come in masses.
 
 import { isDeepStrictEqual } from 'node:util'
@@ -7,6 +7,7 @@ import type { TaskState } from '../../api/spec.ts'
 import { objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
 import { ownerOf } from '../tasks/pods.ts'
 import { hasEnded, hasNoNode, isDown, isInvalidNode, isLive, isStarting, mayRun } from '../tasks/slots.ts'
+import { isInFirstStart } from './first-start.ts'
 import { partnersOf } from './reasons.ts'
 
 const PREPARATION: ReadonlySet<TaskState> = new Set(['assigned', 'accepted', 'preparing', 'starting'])
@@ -15,6 +16,7 @@ const PREPARATION: ReadonlySet<TaskState> = new Set(['assigned', 'accepted', 'pr
 export function* concernedServices(event: StoreEvent, view: StoreView, globals: Iterable<string>): Iterable<string> {
   if (event.objectKind === 'task') yield* ofTask(event, view)
   if (event.objectKind === 'node') yield* ofNode(event, view, globals)
+  if (event.objectKind === 'release') yield* ofRelease(event, view)
   const { old: volume } = objectsOf(event, 'volume')
   if (volume && isInvalidNode(view.get('node', volume.nodeId))) yield* volume.slots.map(({ serviceId }) => serviceId)
 }
@@ -40,6 +42,16 @@ function startsNormally(view: StoreView, old: Task, next: Task): boolean {
   const { updateStatus, keptSpecVersion } = view.get('service', next.serviceId) ?? {}
   const isFirst = !next.origin?.predecessorId && !updateStatus && keptSpecVersion === undefined
   return isFirst || (PREPARATION.has(next.status.state) && !hasNoNode(old) && !next.status.listeningPorts)
+}
+
+/** A release may set the terms of its services' first starts (first-start.ts). */
+function* ofRelease(event: StoreEvent, view: StoreView): Iterable<string> {
+  const { old, next } = objectsOf(event, 'release')
+  if (![old, next].some((one) => one?.rollsBackOnFailure || one?.firstStartMs !== undefined)) return
+  for (const { service, state } of next?.steps ?? []) {
+    const id = state === 'applied' ? view.byName('service', service)?.id : undefined
+    if (id && view.tasksOfService(id).some(isInFirstStart)) yield id
+  }
 }
 
 function* ofNode(event: StoreEvent, view: StoreView, globals: Iterable<string>): Iterable<string> {

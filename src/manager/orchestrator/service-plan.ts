@@ -37,6 +37,7 @@ import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
 import { AwaitedPorts, type ExpectedPorts } from './awaited-ports.ts'
 import { continuedLog } from './continued-log.ts'
+import { FirstStart, isInFirstStart } from './first-start.ts'
 import { givenGraceField, joinersWithGrace } from './given-grace.ts'
 import { asOfTask, isRepeatable } from './kept-version.ts'
 import { type NewTask, newTask } from './new-task.ts'
@@ -74,6 +75,7 @@ export class ServicePlan {
   readonly #cluster: Cluster | undefined
   readonly #random: Random
   readonly #dirty: DirtyTasks
+  readonly #firstStart: FirstStart
   readonly #ties: ServiceTies
   /** by spec version */
   readonly #ports = new Map<number, AwaitedPorts>()
@@ -109,6 +111,7 @@ export class ServicePlan {
     this.#cluster = view.cluster()
     this.#random = random
     this.#dirty = new DirtyTasks(service)
+    this.#firstStart = new FirstStart(view, service)
     this.#ties = ties
   }
 
@@ -386,13 +389,24 @@ export class ServicePlan {
 
   /** The task with the ports on which it is expected to listen, according to the current state. */
   withPorts(task: Task): Task {
-    return task.origin ? expecting(task, this.#portsOf(task).of(task.origin)) : task
+    return this.#withFirstStart(task.origin ? expecting(task, this.#portsOf(task).of(task.origin)) : task)
   }
 
   /** Ends or shortens the task's wait for ports that no serving replica offers any more. */
   revisePorts(task: Task): void {
     const ports = this.#portsOf(task).revised(task)
     if (ports) this.note(expecting(task, ports))
+  }
+
+  /** Lets a task that does not serve yet follow a later release, or a change of its service's label or neighbours. */
+  reviseFirstStart(task: Task): void {
+    const next = isInFirstStart(task) ? this.#withFirstStart(task) : task
+    if (next !== task) this.note(next)
+  }
+
+  #withFirstStart(task: Task): Task {
+    if (task.hasKeptVersion || this.isDirty(task)) return task
+    return this.#firstStart.applyTo(task, () => this.#portsOf(task).ofPredecessor(task))
   }
 
   #portsOf(task: Task): AwaitedPorts {

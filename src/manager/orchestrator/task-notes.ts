@@ -36,6 +36,7 @@ export function noteTask(plan: ServicePlan, task: Task): void {
   if (task.failures && isRunning(task) && !plan.isWithin(task.meta.updatedAt, RECOVERED_AFTER_MS))
     plan.note({ ...task, failures: 0 })
   plan.revisePorts(task)
+  plan.reviseFirstStart(task)
 }
 
 /** A version that a scale has left unproven becomes the target of the next rollback once it has run for a while (specs/open-update.ts). */

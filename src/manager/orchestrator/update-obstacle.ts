@@ -15,6 +15,8 @@ export interface Obstacle {
   readonly slot?: string
   /** The wait is for a task that the update must not end. */
   readonly mayBeMigrating?: boolean
+  /** for a port: how long the user lets the wait take */
+  readonly statedMs?: number | undefined
 }
 
 export interface ClosedTask {

@@ -2,7 +2,7 @@
 
 import { closedText } from '../../api/tasks/listening.ts'
 import { goOnCommand } from '../tasks/leaving.ts'
-import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
+import { mayBeMigrating, statedLimitMs } from '../tasks/may-be-migrating.ts'
 import { slotKey } from '../tasks/slots.ts'
 import type { Pass } from './pass.ts'
 import { isUpdate } from './slot-record.ts'
@@ -20,6 +20,7 @@ export function obstacleOf(pass: Pass): Obstacle | undefined {
     text,
     slot: slotKey(task),
     mayBeMigrating: mayBeMigrating(plan.service, task, plan.storedTasks()),
+    statedMs: statedLimitMs(plan.service, task),
   }
 }
 

@@ -78,7 +78,7 @@ export function reportUpdate(pass: Pass, wanted: number): void {
 function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacle | undefined): void {
   const { service, nowMs } = plan
   const { what } = wordsOf(service)
-  const { waitsSince, waitsFor, waitsForSlot, isOverdue: wasOverdue = false, ...going } = progress
+  const { waitsSince, waitsFor, waitsForSlot, waitsUntil, isOverdue: wasOverdue = false, ...going } = progress
   const show = (Message: string, updateProgress: UpdateProgress): void =>
     plan.updateService({ updateStatus: { ...service.updateStatus, Message }, updateProgress })
   if (obstacle === undefined) {
@@ -99,12 +99,19 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   // The status message says "waits" only if a task has no node, and "holds" otherwise, because older clients give up when they read "waits".
   const message =
     lacksNode || obstacle.kind === 'replica' ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
+  const until = obstacle.kind === 'port' ? formatTime((since ? parseTime(since) : nowMs) + withinMs) : undefined
   if (isLate && !obstacle.mayBeMigrating) {
     actOnFailure(plan, `after ${withinMs / 1000}s ${lacksNode ? 'with' : 'as'} ${obstacle.text}`, going)
-  } else if (since === undefined || service.updateStatus?.Message !== message || isLate !== wasOverdue) {
+  } else if (
+    since === undefined ||
+    service.updateStatus?.Message !== message ||
+    isLate !== wasOverdue ||
+    until !== waitsUntil
+  ) {
     const wait = {
       waitsSince: since ?? formatTime(nowMs),
       waitsFor: obstacle.kind,
+      ...(until && { waitsUntil: until }),
       ...(isLate && { isOverdue: isLate }),
     }
     show(message, { ...going, ...wait, ...(obstacle.slot && { waitsForSlot: obstacle.slot }), lastSlotDoneAt: '' })
@@ -112,10 +119,10 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
 }
 
 /** After how long the wait fails the update. The wait for a listener is only a guess, and ends by itself. */
-function limitOf(plan: ServicePlan, { kind }: Obstacle): number {
+function limitOf(plan: ServicePlan, { kind, statedMs }: Obstacle): number {
   if (kind === 'listener') return Infinity
+  if (kind === 'port') return statedMs ?? CLOSED_MAX_MS
   const deadlineMs = progressDeadlineMs(plan.service.spec.Labels)
-  if (kind === 'port') return deadlineMs ?? CLOSED_MAX_MS
   return (deadlineMs ?? Infinity) + checkWaitMs(plan.storedTasks().filter(isStarting))
 }
 

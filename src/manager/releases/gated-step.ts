@@ -5,7 +5,6 @@ import { LIMITS } from '../../api/limits.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { type Route, routeUrl } from '../../api/routes/route.ts'
-import { progressDeadlineMs } from '../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import {
   CLOSED_MAX_MS,
@@ -20,7 +19,7 @@ import { routeTable } from '../http/route-table.ts'
 import { portOfRoute, routeReader } from '../http/service-routes.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { mayBeMigrating } from '../tasks/may-be-migrating.ts'
+import { mayBeMigrating, statedLimitMs } from '../tasks/may-be-migrating.ts'
 import { isRunning } from '../tasks/slots.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { allowedIncrease, answerTallies, errorGate, tallyKey } from './error-gate.ts'
@@ -45,7 +44,7 @@ export function gatedStep(step: ReleaseStep, observation: GateObservation): Rele
   if (step.hasTooMany5xx) return step
   const hasFailed = step.state === 'failed'
   if (hasFailed && !hasConverged) return undefined
-  const { reason: _reason, taskId: _task, mayBeMigrating: _migrating, ...bare } = step
+  const { reason: _reason, taskId: _task, mayBeMigrating: _migrating, awaitedListener: _listener, ...bare } = step
 
   const good = lastGood(view.releasesOf(release.stack))
   const goodSpec = good && revisionsIn(view, good).get(step.service)?.spec
@@ -160,8 +159,9 @@ function refuses({ status: { listeningPorts: ports } }: Task, port: number): boo
  * Whether the task has had enough time to listen. A new task gets as much time as its update allows. The time counts from the task's last
  * change, which is normally the report of its newest listening port.
  */
-function hasSettled({ meta, status, specVersion }: Task, service: Service, nowMs: number): boolean {
+function hasSettled(task: Task, service: Service, nowMs: number): boolean {
+  const { meta, status, specVersion } = task
   const mayStillStart = specVersion === service.specVersion || !status.listeningPorts?.length
-  const withinMs = mayStillStart ? (progressDeadlineMs(service.spec.Labels) ?? CLOSED_MAX_MS) : CLOSED_NOTICE_MS
+  const withinMs = mayStillStart ? (statedLimitMs(service, task) ?? CLOSED_MAX_MS) : CLOSED_NOTICE_MS
   return ageMs(parseTime(meta.updatedAt), nowMs) >= withinMs
 }

@@ -29,6 +29,7 @@ export interface Draft
         | 'timeoutMs'
         | 'cleanUp'
         | 'stopGraceMs'
+        | 'firstStartMs'
         | 'optional'
       >
     > {

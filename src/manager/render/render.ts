@@ -13,6 +13,7 @@ import type { ServiceJson, TaskJson } from '../../api/responses/docker-json.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { Driver, ServiceSpec, TlsInfo } from '../../api/spec.ts'
 import { hasEarlyTraffic } from '../../api/tasks/early-health.ts'
+import { firstStartEnd } from '../../api/tasks/first-start.ts'
 import { hasHealthCheck } from '../../api/tasks/implied-wait.ts'
 import { closedPorts, listenWarning, targetPorts } from '../../api/tasks/listening.ts'
 import {
@@ -96,9 +97,11 @@ function rollbackNote({ spec, previousSpec }: Service): Pick<ServiceJson, 'Rollb
 function updateWaitsFor({
   updateStatus,
   updateProgress,
-}: Service): Pick<ServiceJson, 'UpdateWaitsFor' | 'UpdateOverdue'> {
+}: Service): Pick<ServiceJson, 'UpdateWaitsFor' | 'UpdateOverdue' | 'UpdateWaitsUntil'> {
   if (!isUnderWay(updateStatus?.State) || updateProgress?.waitsSince === undefined) return {}
-  return { UpdateWaitsFor: updateProgress.waitsFor ?? 'node', ...(updateProgress.isOverdue && { UpdateOverdue: true }) }
+  const { waitsFor = 'node', waitsUntil, isOverdue } = updateProgress
+  if (isOverdue) return { UpdateWaitsFor: waitsFor, UpdateOverdue: true }
+  return { UpdateWaitsFor: waitsFor, ...(waitsFor === 'port' && waitsUntil && { UpdateWaitsUntil: waitsUntil }) }
 }
 
 function service(stored: Service, show: (spec: ServiceSpec) => ServiceSpec) {
@@ -192,6 +195,7 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
   const { For, Until } = status.wait ?? {}
   const scheduled = For === 'volume' ? { For, ...(Until && { Until }) } : status.wait
   const Wait = wait ?? (status.state === 'pending' && scheduled)
+  const FirstStartUntil = firstStartEnd(stored)
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
     Labels: {},
@@ -213,6 +217,7 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
       ...listeningOf(stored),
       ...(status.state === 'starting' && status.isUnconfirmed && { AwaitsCheck: true as const }),
       ...(hasEarlyTraffic(stored) && { EarlyTraffic: true as const }),
+      ...(FirstStartUntil && { FirstStartUntil }),
       ...(status.killedAfterMs && { KilledAfterMs: status.killedAfterMs }),
       ...(status.container && {
         ContainerStatus: {

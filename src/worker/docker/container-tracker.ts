@@ -231,7 +231,10 @@ export class ContainerTracker {
   #followChecks(containerId: string, looks: number): void {
     const awaitsCheck = (): boolean => {
       const container = this.#known.get(containerId)?.container
-      return container?.state === 'running' && (container.health === 'starting' || this.#early.overrules(containerId))
+      if (container?.state !== 'running') return false
+      // The engine sends no event when an unhealthy container fails again.
+      const isCounted = container.health === 'unhealthy' && container.streak !== undefined
+      return container.health === 'starting' || isCounted || this.#early.overrules(containerId)
     }
     this.#checkTimers.delete(containerId)
     if (!this.#tell || !awaitsCheck()) return

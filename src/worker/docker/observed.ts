@@ -4,10 +4,17 @@ import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import { checkIntervalMs } from '../../api/tasks/early-health.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
+import { parseTime } from '../../lib/time/clock.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'
-import type { ObservedContainer } from '../executor.ts'
+import type { FailingStreak, ObservedContainer } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
-import { NETWORK_COUNT_LABEL, OWN_PORTS_MARK, PRE_STOP_MARK, TASK_ID_LABEL } from './container-body.ts'
+import {
+  FIRST_START_MARK,
+  NETWORK_COUNT_LABEL,
+  OWN_PORTS_MARK,
+  PRE_STOP_MARK,
+  TASK_ID_LABEL,
+} from './container-body.ts'
 import type { RoutedNetworks } from './ingress-replies.ts'
 
 export const DEFAULT_HEALTH_RETRIES = 3
@@ -34,7 +41,9 @@ export interface InspectedContainer {
       | {
           readonly Status: string
           readonly FailingStreak?: number
-          readonly Log?: readonly { readonly ExitCode: number; readonly Output?: string }[] | null
+          readonly Log?:
+            | readonly { readonly ExitCode: number; readonly Output?: string; readonly Start?: string }[]
+            | null
         }
       | null
       | undefined
@@ -77,6 +86,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
   const tcp = exposed.filter((key) => /^\d+(\/tcp)?$/.test(key))
   const startPeriodMs = Math.ceil((container.Config.Healthcheck?.StartPeriod ?? 0) / 1e6)
   const failedCheck = failedCheckOf(container)
+  const streak = streakOf(container)
   const LimitBytes = container.HostConfig?.Memory ?? 0
   const kill = stateOf(state) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined
   return {
@@ -89,6 +99,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
     error: state.Error,
     health: healthOf(container),
     ...(failedCheck && { failedCheck }),
+    ...(streak && { streak }),
     ...(startPeriodMs > 0 && healthOf(container) === 'starting' && { startPeriodMs }),
     ...(healthOf(container) === 'starting' && { intervalMs: Math.ceil(checkIntervalMs(container.Config.Healthcheck)) }),
     ...((kill ?? state.OOMKilled) && { outOfMemory: kill ?? { LimitBytes } }),
@@ -142,6 +153,13 @@ function failedCheckOf({ State }: InspectedContainer): FailedCheck | undefined {
   const [said = '', limit] = (ExitCode < 0 && TIMED_OUT.exec(Output)) || []
   const TimeoutMs = limit === undefined ? undefined : durationMs(limit)
   return TimeoutMs === undefined ? { ExitCode, Output } : { ExitCode, Output: Output.slice(said.length), TimeoutMs }
+}
+
+function streakOf({ State, Config }: InspectedContainer): FailingStreak | undefined {
+  const { FailingStreak: failures = 0, Log } = State.Health ?? {}
+  if (failures === 0 || !Config.Labels?.[FIRST_START_MARK]) return undefined
+  const startsMs = (Log ?? []).map(({ Start = '' }) => parseTime(Start))
+  return { failures, retries: Config.Healthcheck?.Retries || DEFAULT_HEALTH_RETRIES, startsMs }
 }
 
 /** The host-mode ports that the engine has bound. The engine lists a port for IPv4 and again for IPv6; Swarm shows only one port. */

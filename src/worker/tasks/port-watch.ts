@@ -8,6 +8,7 @@ import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
 import { type ListenWait, listenWait, passesCheck } from './listen-wait.ts'
+import { hasUsedUpRetries, type ListeningChecks, withStreak } from './listening-checks.ts'
 
 export interface PortWatchOptions {
   readonly task: Task
@@ -51,6 +52,8 @@ export class PortWatch {
   #wait: ListenWait
   #waitsOnlyForPorts = false
   #missed: readonly number[]
+  /** set while the program listens on the task's `failsOnPorts` */
+  #checks: ListeningChecks | undefined
   #lastLook: { readonly atMs: number; readonly sockets: number | undefined } | undefined
   #timer: Timer | undefined
   #isClosed = false
@@ -81,10 +84,16 @@ export class PortWatch {
     return this.#waitsOnlyForPorts
   }
 
+  /** Whether the health check has used up its retries while the program listened on the task's `failsOnPorts`. */
+  get hasFailedWhileListening(): boolean {
+    return this.#checks !== undefined && hasUsedUpRetries(this.#checks, this.#container.streak)
+  }
+
   /** Call this when the task or its container may have changed: the leader revises the expected ports, and the health changes. */
   follow(task: Task, container: ObservedContainer): void {
     this.#task = task
     this.#container = container
+    this.#checks = this.#checks && task.failsOnPorts && withStreak(this.#checks, container.streak)
   }
 
   get facts(): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'> {
@@ -131,7 +140,8 @@ export class PortWatch {
     if ((this.isWaiting && isYoung) || mayHoldClients) return PACE.waiting
     // Until the first listener is known, an update would not wait for the ports of the new tasks.
     const isSilent = this.#ports?.length === 0 && (this.#isPublic || (isYoung && this.#task.followsListener))
-    if (this.isWaiting || isSilent || this.#lacked.length > 0) return PACE.closed
+    const mayFailEarly = this.#task.failsOnPorts !== undefined && !passesCheck(this.#container)
+    if (this.isWaiting || isSilent || mayFailEarly || this.#lacked.length > 0) return PACE.closed
     // An update that follows at once must know the quick ports.
     return this.#isInTime && !this.#quick && this.#task.attachments.length > 0 ? PACE.opening : PACE.running
   }
@@ -192,6 +202,8 @@ export class PortWatch {
     // An earlier report would cost an entry in the Raft log for each program that opens its loopback port first.
     if (listeners && ageMs >= LOOPBACK_NOTICE_MS)
       this.#isOnLoopback = listeners.isOnLoopback && (this.#isPublic || lacked.length > 0)
+    const listensAsBefore = this.#task.failsOnPorts?.every((port) => listeners?.ports.includes(port))
+    this.#checks = listensAsBefore ? (this.#checks ?? { sinceMs: clock.wallMs() }) : undefined
     if (this.#isInTime) this.#noteQuick()
     if (this.isWaiting) {
       this.#wait = listenWait(this.#task, this.#container, listeners ?? NOWHERE, ageMs)

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
-import { checksReadiness } from '../../api/services/service-labels.ts'
+import { checksReadiness, firstStartMs } from '../../api/services/service-labels.ts'
 import { isTerminal } from '../../api/spec.ts'
 import type { WorkerStatus } from '../../api/worker-task.ts'
 import type { Log } from '../../lib/log.ts'
@@ -31,6 +31,7 @@ type Facts = Pick<
   | 'databasePath'
   | 'isNotReady'
   | 'health'
+  | 'startedAt'
   | 'checkWaitMs'
   | 'imageStartPeriodMs'
   | 'imageIntervalMs'
@@ -142,6 +143,7 @@ export class StatusReporter {
       cause: _cause,
       isNotReady: _ready,
       health: _health,
+      startedAt: _started,
       listeningPorts: _ports,
       quickPorts: _quick,
       missedPorts: _missed,
@@ -194,6 +196,7 @@ export class StatusReporter {
       ? 0
       : (view.container?.intervalMs ?? entry.status.imageIntervalMs)
     const health = isTerminal(state) ? undefined : reportedHealth(entry)
+    const startedAt = state === 'starting' && cause?.HealthCheck && view.container?.startedAt
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
     const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
     const databasePath = (this.#leaderKeepsServers && entry.server?.subpath) || entry.status.databasePath
@@ -203,6 +206,7 @@ export class StatusReporter {
       ...(databasePath && { databasePath }),
       ...(isNotReady && { isNotReady }),
       ...(health && { health }),
+      ...(startedAt && firstStartMs(entry.task?.serviceLabels) > 0 && { startedAt }),
       ...(imageStartPeriodMs && { imageStartPeriodMs }),
       ...(imageIntervalMs && { imageIntervalMs }),
       ...(checkWaitMs && { checkWaitMs }),

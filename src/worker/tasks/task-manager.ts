@@ -8,13 +8,13 @@ import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import type { NextImageReport, Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
-import { checksReadiness, firstStartMs } from '../../api/services/service-labels.ts'
+import { checksReadiness } from '../../api/services/service-labels.ts'
 import { type BindSourceStates, compareTaskStates, isTerminal } from '../../api/spec.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { type Clock, parseTime } from '../../lib/time/clock.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
 import type { ContainerWatcher, Executor, ObservedContainer, ResolvedTask } from '../executor.ts'
 import type { LeaderContact } from '../session/leader-contact.ts'
@@ -22,6 +22,7 @@ import type { Welcome } from '../session/session.ts'
 import type { NodeVolumes } from '../volumes/node-volumes.ts'
 import { ContactWatch } from './contact-watch.ts'
 import { Drains } from './drains.ts'
+import { firstStartLeftMs } from './first-start.ts'
 import { FolderGuard, type FolderGuardOptions } from './folder-guard.ts'
 import { Joiners } from './joiners.ts'
 import { LeaderlessRestarts, type ResumeSupport } from './leaderless-restarts.ts'
@@ -596,12 +597,4 @@ function dueHooks({ task, status, container, endedHooks }: TaskEntry): readonly 
   )
   const atStop = typeof container === 'object' && container.hasPreStop ? (['pre_stop'] as const) : []
   return [...atStart, ...atStop].filter((phase) => !endedHooks.has(phase))
-}
-
-/** How much longer the container may fail its health check, because it has not passed it since its start. */
-function firstStartLeftMs({ task, status, container, unhealthy }: TaskEntry, wallMs: number): number {
-  if (typeof container !== 'object' || container.state !== 'running' || container.health !== 'unhealthy') return 0
-  if (unhealthy || (status.state !== 'starting' && status.restartPhase !== 'starting')) return 0
-  const limitMs = firstStartMs(task?.serviceLabels)
-  return Math.min(limitMs, limitMs - (wallMs - parseTime(container.startedAt ?? status.timestamp)))
 }

@@ -3,6 +3,7 @@
 import type { Command } from '../../command.ts'
 import { type Flag, intType, listType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { firstStartFlag } from '../up/first-start-flag.ts'
 import { dataFlags } from '../up/project-flags.ts'
 import { accepted, buildFlag, composeCommand, each, noDepsFlag, pullFlag, SERVICES, switchFlag } from './flags.ts'
 
@@ -94,6 +95,7 @@ export const serviceCommands: readonly Command[] = [
       ...dataFlags,
       buildFlag,
       switchFlag('detach', 'End when the services run', 'd'),
+      firstStartFlag,
       switchFlag('force-recreate', 'Also replace containers that have not changed'),
       switchFlag('no-build', 'Build no image, even if it is missing'),
       noDepsFlag,

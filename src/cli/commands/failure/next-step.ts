@@ -26,6 +26,14 @@ export function hasFailedToRollBack({ Spec, UpdateStatus: { State } = {} }: Serv
   return State === 'rollback_paused' || (State === 'paused' && Spec.UpdateConfig?.FailureAction === 'rollback')
 }
 
+/** Whether the user has already asked for a rollback, should the service's update fail. An overdue update is not rolled back. */
+export function rollsBackByItself(service: ServiceJson, release: ReleaseJson | undefined): boolean {
+  const { Spec, UpdateStatus: { State } = {}, UpdateOverdue } = service
+  const isOfService =
+    State === 'rollback_started' || (State === 'updating' && Spec.UpdateConfig?.FailureAction === 'rollback')
+  return !UpdateOverdue && (release?.RollbackOnFailure === true || isOfService)
+}
+
 function stackRollback(releases: readonly ReleaseJson[]): NextStep | undefined {
   const good = releases.findLast(({ State }) => State === 'live' || State === 'superseded')
   const newest = releases.at(-1)

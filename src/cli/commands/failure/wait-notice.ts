@@ -5,6 +5,7 @@ import { updateWait } from '../../../api/convergence/older-texts.ts'
 import { isLive } from '../../../api/convergence/slot-state.ts'
 import { lacksCommand } from '../../../api/observe/task-cause.ts'
 import { waitLine } from '../../../api/observe/task-wait.ts'
+import type { ReleaseJson, ReleaseStepJson } from '../../../api/releases/json.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
@@ -12,7 +13,9 @@ import { columnsOf, type ProgressDisplay } from '../../output/progress-display.t
 import { blockLines, causeText, type Finding, outcomeLines } from './failure-block.ts'
 import { type FailureReport, isOnTerminal } from './failure-report.ts'
 import { MOST_TASKS, taskLog } from './last-lines.ts'
+import { rollsBackByItself } from './next-step.ts'
 import { awaitsOldTask, hasLog, type ServiceState, waitOf } from './service-state.ts'
+import { startTimeText } from './start-time.ts'
 
 const LOOK_MS = 1_000
 /** An update in the order stop-first is down for a moment, and the services of a new stack may crash until their database is up. */
@@ -29,7 +32,7 @@ export class WaitNotice {
   #downSinceMs: ReadonlyMap<string, number> = new Map()
   /** ids of the services that waited for an old task at the last look */
   #held: ReadonlySet<string> = new Set()
-  #onTrial: readonly string[] = []
+  #release: ReleaseJson | undefined
   readonly #printed = new Set<string>()
   #shown = ''
   #undrawn: readonly string[] | undefined
@@ -49,19 +52,17 @@ export class WaitNotice {
 
   /**
    * @param services those that have not converged
-   * @param onTrial the names of those whose crashes may end by themselves, so that advice would come too soon
+   * @param release the one that the command waits for
    */
-  async look(
-    services: readonly ServiceJson[],
-    nodes: readonly NodeJson[],
-    onTrial: readonly string[] = [],
-  ): Promise<void> {
+  async look(services: readonly ServiceJson[], nodes: readonly NodeJson[], release?: ReleaseJson): Promise<void> {
     const nowMs = this.#context.clock.nowMs()
     if (nowMs - this.#lookedAtMs < LOOK_MS) return
     this.#lookedAtMs = nowMs
-    this.#onTrial = onTrial
+    this.#release = release
     const states = await this.#report.states(services, nodes)
-    const down = states.filter(({ availability: { kind } }) => kind === 'down' || kind === 'restarting')
+    const down = states.filter(
+      (state) => ['down', 'restarting'].includes(state.availability.kind) || startTimeText(state),
+    )
     const held = new Set(down.filter(awaitsOldTask).map(({ service }) => service.ID))
     // A new task gets its usual time when the old one has ended.
     const sinceMs = (id: string): number =>
@@ -81,31 +82,47 @@ export class WaitNotice {
 
   async #print(states: readonly ServiceState[]): Promise<void> {
     for (const state of states) {
-      const key = `${state.service.ID} ${state.troubled !== undefined} ${awaitsOldTask(state)} ${this.#needsAdvice(state)}`
-      if (this.#printed.has(key) || state.availability.kind !== 'down') continue
+      const notes = this.#notes(state)
+      const key = `${state.service.ID} ${state.troubled !== undefined} ${awaitsOldTask(state)} ${this.#needsAdvice(state)} ${notes.join()}`
+      if (this.#printed.has(key) || (state.availability.kind !== 'down' && notes.length === 0)) continue
       this.#printed.add(key)
       const outcome = outcomeLines([state], await this.#report.nextStep(this.#needsAdvice(state) ? [state] : []))
-      this.#context.stderr.write(`${[`Still waiting: ${causeOf(state)}`, ...outcome].join('\n')}\n`)
+      this.#context.stderr.write(`${[`Still waiting: ${causeOf(state)}`, ...notes, ...outcome].join('\n')}\n`)
     }
   }
 
   async #compose(states: readonly ServiceState[]): Promise<void> {
     const advised = states.filter((state) => this.#needsAdvice(state))
+    const notes = [...states.flatMap((state) => this.#notes(state)), STILL_WAITING]
     const shown = JSON.stringify([
       advised.length,
+      notes,
       states.map((state) => [state.troubled?.ID, causeOf(state), state.availability]),
     ])
     if (shown === this.#shown) return
     this.#shown = shown
     this.#explained = states.filter((state) => knownCause(state) ?? waitCause(state))
     const findings = await Promise.all(states.map((state) => this.#finding(state)))
-    const block = { findings, notes: [STILL_WAITING], states, next: await this.#report.nextStep(advised) }
+    const block = { findings, notes, states, next: await this.#report.nextStep(advised) }
     this.#undrawn = states.length > 0 ? ['', ...blockLines(block, columnsOf(this.#context.stdout))] : []
   }
 
-  /** A task in its start period may be migrating data, and a rollback would cut that short. */
+  /** Why the wait goes on, and for how long. */
+  #notes(state: ServiceState): readonly string[] {
+    const { AwaitedListener, Reason } = this.#stepOf(state) ?? {}
+    const patience = AwaitedListener && Reason && `The release goes on: ${printable(Reason)}.`
+    return [patience, startTimeText(state)].flatMap((text) => text || [])
+  }
+
+  #stepOf({ service }: ServiceState): ReleaseStepJson | undefined {
+    return this.#release?.Steps.find(({ Service }) => Service === service.Spec.Name)
+  }
+
+  /** Some crashes may end by themselves. A task in its start period may be migrating data, and a rollback would cut that short. */
   #needsAdvice(state: ServiceState): boolean {
-    if (awaitsOldTask(state) || this.#onTrial.includes(state.service.Spec.Name ?? '')) return false
+    const { OnTrial, AwaitedListener } = this.#stepOf(state) ?? {}
+    if (awaitsOldTask(state) || OnTrial || AwaitedListener || rollsBackByItself(state.service, this.#release))
+      return false
     const {
       service: { ID, Spec },
       tasks: [task],

@@ -7,6 +7,7 @@ import { pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../
 import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-flags.ts'
 import { removeProject } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
+import { firstStartFlag } from './first-start-flag.ts'
 import { dataFlags, projectFlags } from './project-flags.ts'
 import { up } from './up.ts'
 
@@ -24,6 +25,7 @@ export const upCommand: Command = {
     detachFlag,
     { name: 'dry-run', type: switchType, help: 'Show the plan, and build and change nothing' },
     ...dataFlags,
+    firstStartFlag,
     { name: 'no-build', type: switchType, help: 'Run the image that a service names, and not a build of the checkout' },
     { name: 'profile', type: listType, help: 'Run the services of this profile too ("*" for all)' },
     quietFlag('Suppress progress output'),

@@ -18,6 +18,7 @@ import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { specsEqual } from '../../../api/specs/spec-equality.ts'
 import { IMAGE_VOLUME_LABEL } from '../../../api/stacks/project-files.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
+import { DEFAULT_FIRST_START, hasDefaultFirstStart } from '../../../api/tasks/first-start.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { allowsAnyWriters } from '../../../api/volumes/labels.ts'
 import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-names.ts'
@@ -37,7 +38,9 @@ export interface Known {
   readonly leaving: readonly string[]
 }
 
-const FIRST_START: Labels = { [SERVICE.firstStart.label]: '10m' }
+const FIRST_START: Labels = { [SERVICE.firstStart.label]: DEFAULT_FIRST_START }
+/** The default's time in other words, so that the cluster sees that the user has stated it. */
+const STATED_FIRST_START: Labels = { [SERVICE.firstStart.label]: '10m0s' }
 const KEEPS: Labels = { [SERVICE.imageVolumes.label]: 'keep' }
 
 /** Adds what earlier runs of `up` have given the deployed services, so that the plan shows only changes of the files. */
@@ -46,7 +49,10 @@ export function withDeployedHabits(
   desired: DesiredStack,
   current: readonly ServiceSpec[],
 ): DesiredStack {
-  const habitual = withSpecs(desired, (spec) => {
+  const habitual = withSpecs(desired, (given) => {
+    const spec = hasDefaultFirstStart(given.Labels)
+      ? { ...given, Labels: { ...given.Labels, ...STATED_FIRST_START } }
+      : given
     const before = current.find(({ Name }) => Name === spec.Name)
     const has = before?.Labels?.[SERVICE.firstStart.label] !== undefined
     if (!before || !(has || pathsIn(before).length > 0)) return spec

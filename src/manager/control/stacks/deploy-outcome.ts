@@ -9,7 +9,7 @@ import { revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import type { StoreView } from '../../store/types.ts'
 
-type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure' | 'StartEnded'>
+type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure' | 'StartEnded' | 'FirstStartMs'>
 
 export interface DeployOutcome {
   readonly outcome: ReleaseAnswer['Outcome']
@@ -37,10 +37,11 @@ function leadsTo(
   view: StoreView,
   release: Release,
   specs: readonly ServiceSpec[],
-  { Prune, RollbackOnFailure }: Options,
+  { Prune, RollbackOnFailure, FirstStartMs }: Options,
 ): boolean {
   if (release.state !== 'running' || release.steps.some(({ state }) => state === 'failed')) return false
   if (!release.asker || (RollbackOnFailure && !release.rollsBackOnFailure)) return false
+  if (FirstStartMs !== undefined && FirstStartMs !== release.firstStartMs) return false
   const revisions = revisionsIn(view, release)
   const stepped = new Set(release.steps.map(({ service }) => service))
   const hasSpec = (spec: ServiceSpec): boolean => {

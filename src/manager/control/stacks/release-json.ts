@@ -95,6 +95,7 @@ function stepJson(view: StoreView, stack: string, step: ReleaseStep): ReleaseSte
     ...(step.reason && { Reason: step.reason }),
     ...(step.timedOut && { TimedOut: true }),
     ...(step.state === 'applied' && step.crashingSince && { OnTrial: true }),
+    ...(step.awaitedListener && { AwaitedListener: step.awaitedListener }),
     ...(step.taskId && { TaskID: step.taskId }),
   }
 }

@@ -14,6 +14,8 @@ import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } fr
 import type { CleanedObject } from '../../../api/releases/records.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { isSameSpec } from '../../../api/specs/spec-equality.ts'
+import { MAX_FIRST_START_MS } from '../../../api/tasks/first-start.ts'
+import { refusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Asker } from '../../rbac/authorize-change.ts'
@@ -66,6 +68,8 @@ export async function deployRelease(
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const stopGraceMs = graceMsOf(request.StopSeconds?.toString() ?? '')
   if (stopGraceMs !== undefined) requireStopTimes(view)
+  const { FirstStartMs: firstStartMs } = request
+  if (firstStartMs !== undefined) checkFirstStart(view, firstStartMs)
   const asker = { caller, rights }
   const specs = checkDeployment(view, asker, stack, request)
   checkRouteContents({ before: view, after: wholeView(view) }, stack, specs, request)
@@ -95,7 +99,11 @@ export async function deployRelease(
     const unchanged = request.Restore ? lastingServices(now, stack).keys() : []
     const containerNames = restoredNames(deployedNames(before, naming), before, unchanged)
     const optional = [...stepped].filter((name) => request.Optional?.includes(name))
-    const ofCompose = { ...(stopGraceMs !== undefined && { stopGraceMs }), ...(optional.length > 0 && { optional }) }
+    const ofCompose = {
+      ...(stopGraceMs !== undefined && { stopGraceMs }),
+      ...(firstStartMs !== undefined && { firstStartMs }),
+      ...(optional.length > 0 && { optional }),
+    }
     const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp), containerNames, ...ofCompose }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
@@ -200,6 +208,11 @@ async function store(
   }
   while (!result) await proposeCurrent(context, build)
   return result
+}
+
+function checkFirstStart(view: StoreView, firstStartMs: number): void {
+  requireLevel(view.cluster(), LEVELS.stopTimes, 'a time for the first start of tasks')
+  if (firstStartMs > MAX_FIRST_START_MS) throw refusal(`FirstStartMs must be at most ${MAX_FIRST_START_MS}`)
 }
 
 function evaluatedAtOnce(view: StoreView, draft: Draft, nowMs: number): Draft {

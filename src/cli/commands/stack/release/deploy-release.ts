@@ -51,11 +51,21 @@ export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
 export async function releasesFor(
   context: Context,
   { desired: { services }, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
-  { message, rollsBackOnFailure, stopSeconds }: Pick<ReleaseChoice, 'message' | 'rollsBackOnFailure' | 'stopSeconds'>,
+  {
+    message,
+    rollsBackOnFailure,
+    stopSeconds,
+    firstStartMs,
+  }: Pick<ReleaseChoice, 'message' | 'rollsBackOnFailure' | 'stopSeconds' | 'firstStartMs'>,
 ): Promise<StackReleases | undefined> {
   // Only a cluster of feature level 12 sends `Surplus`. An older one would mount the packs as they are.
   if (!plan.Surplus && services.some(hasProjectFiles))
     throw new CliError('mounted files of a project need a newer swarmd: upgrade every manager. Nothing was changed.')
+  // An older leader would ignore the time, and stop a migration after ten minutes.
+  if (firstStartMs !== undefined && (plan.FeatureLevel ?? 0) < LEVELS.stopTimes)
+    throw new CliError(
+      `--first-start needs feature level ${LEVELS.stopTimes}: upgrade swarmd on every manager, or leave the flag out. Nothing was changed.`,
+    )
   const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
   const seconds = await sendableStopSeconds(await context.client(), stopSeconds, stoppedByPlan(plan))
   const isSwarmd = plan.StoreVersion !== undefined
@@ -70,6 +80,7 @@ export async function releasesFor(
     ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),
     ...(message !== '' && services.length > 0 ? ['--message'] : []),
     ...(seconds !== undefined && stoppedByPlan(plan).length > 0 ? ['--timeout'] : []),
+    ...(firstStartMs !== undefined && services.length > 0 ? ['--first-start'] : []),
     ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
     // An older swarmd ignores `KeepScale` in its plan, and would reset the number of replicas.
     ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),
@@ -231,6 +242,7 @@ class Deployment {
       ...(desired.startsEnded && { StartEnded: true }),
       ...(Surplus && { CleanUp: Surplus.filter((id) => !choice.isPlanFixed || planned.has(id)) }),
       ...(choice.stopSeconds !== undefined && FeatureLevel >= LEVELS.stopTimes && { StopSeconds: choice.stopSeconds }),
+      ...(choice.firstStartMs !== undefined && { FirstStartMs: choice.firstStartMs }),
       ...(choice.optional?.length && !choice.rollsBackOnFailure && { Optional: choice.optional }),
       Message: choice.message,
       RollbackOnFailure: choice.rollsBackOnFailure,

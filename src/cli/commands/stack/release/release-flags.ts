@@ -32,6 +32,8 @@ export interface ReleaseFlags extends WaitOptions {
   readonly message: string
   /** replaces the grace period of the tasks that the release stops; only `swarmctl compose` has it */
   readonly stopSeconds?: number | undefined
+  /** how long the release's new tasks may fail their health checks; only `up` has it */
+  readonly firstStartMs?: number | undefined
 }
 
 /** @throws {CliError} */
@@ -40,6 +42,7 @@ export function releaseFlags(flags: Flags): ReleaseFlags {
   const message = flags.text('message').trim().replace(/\s+/g, ' ')
   const most = LIMITS.releaseMessageCharacters
   if (message.length > most) throw new CliError(`--message is too long: ${message.length} characters, ${most} at most`)
+  const firstStartNs = flags.duration('first-start')
   return {
     detach: flags.on('detach'),
     quiet: flags.on('quiet'),
@@ -47,5 +50,6 @@ export function releaseFlags(flags: Flags): ReleaseFlags {
     message,
     optional: flags.list('optional-services'),
     stopSeconds: flags.int('stop-seconds'),
+    firstStartMs: firstStartNs && Math.ceil(firstStartNs / 1e6),
   }
 }

@@ -155,7 +155,7 @@ export class ReleaseWatch {
       if (reading) progress.read(release, reading, this.#reader.nowMs())
       const { lines } = progress
       if (reading && release.State === 'running' && release.Cause !== 'take-back')
-        await notice.look(unconverged(release, reading), reading.nodes, onTrial(release))
+        await notice.look(unconverged(release, reading), reading.nodes, release)
       for (const { name, line, isOpen, hasFailed } of lines)
         display?.update(
           { id: name, action: line },
@@ -193,10 +193,6 @@ function unconverged({ Steps }: ReleaseJson, { services }: StackReading): readon
     Steps.filter(({ State }) => State === 'applied' || State === 'failed').map(({ Service }) => Service),
   )
   return [...services.values()].filter(({ Spec }) => names.has(Spec.Name ?? ''))
-}
-
-function onTrial({ Steps }: ReleaseJson): readonly string[] {
-  return Steps.filter(({ OnTrial }) => OnTrial).map(({ Service }) => Service)
 }
 
 class GoneError extends CliError {}

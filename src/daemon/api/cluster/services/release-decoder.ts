@@ -79,6 +79,7 @@ export const deployDecoder: Decoder<DeployRequest> = object<DeployRequest>({
   StartEnded: flag,
   Optional: texts,
   StopSeconds: pointer(taskCount, 0),
+  FirstStartMs: pointer(taskCount, 0),
 })
 
 export const rollbackDecoder: Decoder<RollbackRequest> = object<RollbackRequest>({
