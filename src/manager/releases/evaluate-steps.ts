@@ -14,6 +14,7 @@ import { isPaused } from '../tasks/update-run.ts'
 import { gatedStep } from './gated-step.ts'
 import { handOverIn } from './hand-over.ts'
 import { hasRolledBackItself, revisionsIn } from './history.ts'
+import { awaitedListener, type LateListener, lateListenerText } from './late-listener.ts'
 import { isMoveOverdue, movingOut } from './moving-out.ts'
 import { hasCompletedLate } from './pre-start.ts'
 import { recheck } from './recheck.ts'
@@ -100,6 +101,9 @@ export function evaluateSteps(observation: Observation, watches: StepWatches, no
     // A failed step stays failed until its service has recovered.
     if (step.state !== 'failed' || stage.kind === 'verifying' || atMs <= nowMs) nextLookMs = Math.min(nextLookMs, atMs)
     if (step.state === 'failed') return step
+    const mayRecover = stage.kind !== 'failed' || stage.isCrashLoop
+    const listener = mayRecover ? listenerFor(observation, service, nowMs) : undefined
+    if (listener) return awaiting(step, listener)
     const mayBeMigrating = stage.kind === 'failed' && stage.mayBeMigrating
     const reason =
       failureOf(stage, failed, observation.rollsBack && !mayBeMigrating) ?? earlyFailureOf(observation, step, stage)
@@ -135,16 +139,28 @@ function stoppedStep(step: ReleaseStep, { updateStatus }: Service): ReleaseStep 
   return isOpen ? inState(step, 'failed', updateStatus?.Message) : inState(step, 'done')
 }
 
-/** The step after another look at its service, which had converged. */
-function recheckedStep(
-  { view, release }: Observation,
-  step: ReleaseStep,
+/** Nobody waits for an optional service. */
+function listenerFor(
+  { view, release, rollsBack }: Observation,
   service: Service,
   nowMs: number,
-): ReleaseStep {
+): LateListener | undefined {
+  const mayWait = !rollsBack && !release.optional?.includes(service.spec.Name ?? '')
+  return mayWait ? awaitedListener(view, service, nowMs) : undefined
+}
+
+function awaiting(step: ReleaseStep, listener: LateListener): ReleaseStep {
+  return { ...inState(step, 'applied', lateListenerText(listener)), awaitedListener: listener.name }
+}
+
+/** The step after another look at its service, which had converged. */
+function recheckedStep(observation: Observation, step: ReleaseStep, service: Service, nowMs: number): ReleaseStep {
+  const { view, release, rollsBack } = observation
   const { recheckedAt = formatTime(nowMs) } = step
   const { crashingSince, keepsCrashing: _crashing, ...recovered } = step
-  const stage = recheck(view, service, { sinceMs: parseTime(recheckedAt), crashingSince, release, nowMs })
+  const listener = listenerFor(observation, service, nowMs)
+  const trial = { sinceMs: parseTime(recheckedAt), crashingSince, release, rollsBack, isExcused: !!listener, nowMs }
+  const stage = recheck(view, service, trial)
   if (stage.kind === 'converged') {
     if (step.state === 'done') return step
     // The step has passed its gates before, and only needs their warnings again.
@@ -155,7 +171,7 @@ function recheckedStep(
   if (step.state === 'failed') return step
   if (stage.kind === 'open')
     return {
-      ...inState(step, 'applied', stage.reason),
+      ...(listener ? awaiting(step, listener) : inState(step, 'applied', stage.reason)),
       recheckedAt,
       crashingSince: stage.crashingSince,
       ...(stage.isCrashing && { keepsCrashing: true }),
@@ -184,7 +200,14 @@ export function notingCreation({ services }: Observation, step: ReleaseStep): Re
 }
 
 export function inState(
-  { reason: _reason, taskId: _task, timedOut: _timedOut, mayBeMigrating: _migrating, ...step }: ReleaseStep,
+  {
+    reason: _reason,
+    taskId: _task,
+    timedOut: _timedOut,
+    mayBeMigrating: _migrating,
+    awaitedListener: _listener,
+    ...step
+  }: ReleaseStep,
   state: ReleaseStep['state'],
   reason?: string,
 ): ReleaseStep {

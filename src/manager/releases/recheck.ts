@@ -1,6 +1,7 @@
 // Looks again at a service that has converged before the others of its release, because it may have crashed since. Those crashes do not
 // fail the release: the service may only have lacked one of the others. But it has to show that it now stays up. A database without a
-// health check converges before it listens, so the crashes may go on for a while if the release has started such a service.
+// health check converges before it listens, so the crashes may go on for a while if the release has started such a service. One with
+// a check may do the same (late-listener.ts), but an automatic rollback does not wait on that guess.
 
 import { failureSeries, RECOVERY_MS } from '../../api/convergence/failure-series.ts'
 import { type SlotCondition, slotCondition } from '../../api/convergence/slot-condition.ts'
@@ -16,6 +17,7 @@ import type { StoreView } from '../store/types.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, replicas } from '../tasks/service-settings.ts'
 import { isDown, isInvalidNode, isLive, newest, type Slot, slotsOf } from '../tasks/slots.ts'
+import { isLateFor } from './late-listener.ts'
 import { unquoted } from './step-watches.ts'
 
 export type Recheck =
@@ -29,6 +31,10 @@ interface Trial {
   /** undefined at the first look */
   readonly crashingSince: string | undefined
   readonly release: Release
+  /** whether a failure rolls the release back */
+  readonly rollsBack: boolean
+  /** The service needs another one that has been slow to listen, so its crashes do not count. */
+  readonly isExcused: boolean
   readonly nowMs: number
 }
 
@@ -49,11 +55,12 @@ export function recheck(view: StoreView, service: Service, trial: Trial): Rechec
   return open.find(({ kind }) => kind === 'failed') ?? open[0] ?? CONVERGED
 }
 
-function mayAwaitOther(view: StoreView, { id }: Service, trial: Trial): boolean {
+function mayAwaitOther(view: StoreView, crashing: Service, trial: Trial): boolean {
   return trial.release.steps.some(({ service, action, startsAgain }) => {
     const other = view.byName('service', service)
     const isChanged = action === 'create' || action === 'update' || startsAgain
-    return other !== undefined && other.id !== id && isChanged && mayBeStarting(view, other, trial)
+    if (!other || other.id === crashing.id || !isChanged) return false
+    return mayBeStarting(view, other, trial) || (!trial.rollsBack && isLateFor(view, other, crashing, trial.nowMs))
   })
 }
 
@@ -108,7 +115,7 @@ function slotStage(view: StoreView, service: Service, tasks: readonly Task[], tr
   const isCrashing = times >= CRASHES_TO_FAIL
   // The task was created at the last crash.
   const crashingMs = parseTime(task.meta.createdAt) - parseTime(crashingSince)
-  if (isCrashing && (crashingMs >= CRASHING_MAX_MS || !mayAwaitOther(view, service, trial)))
+  if (isCrashing && !trial.isExcused && (crashingMs >= CRASHING_MAX_MS || !mayAwaitOther(view, service, trial)))
     return { kind: 'failed', reason: `a task failed ${series.times} times in a row${cause}` }
   if (serving || nowMs - sinceMs < NO_PROGRESS_MS)
     return { kind: 'open', reason: isCrashing ? `${CRASHING_TEXT}${cause}` : TRIAL_TEXT, crashingSince, isCrashing }
