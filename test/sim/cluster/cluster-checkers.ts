@@ -10,6 +10,7 @@ import type { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent } from '../../../src/manager/store/types.ts'
 import { lossOf } from '../../../src/manager/tasks/lost-objects.ts'
 import { isBypassed, isBypassedAsMissing } from '../../../src/manager/tasks/missing-node.ts'
+import { checkFirstStart } from '../checks/cluster-first-starts.ts'
 import { checkHostname } from '../checks/cluster-hostnames.ts'
 import { checkLogVersion } from '../checks/cluster-logs.ts'
 import { checkStopTime } from '../checks/cluster-stop-times.ts'
@@ -113,6 +114,7 @@ export class ClusterCheckers {
     const { old, new: next } = event
     checkStopped(event, store)
     checkStopTime(event, store)
+    checkFirstStart(event, store)
     this.#dependencies.observe(event, store)
     this.#pausedUpdates.observe(event, store)
     if (next?.kind === 'task' && old === undefined && next.origin?.kind === 'replica') checkSlot(next, store)

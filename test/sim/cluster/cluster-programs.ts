@@ -11,10 +11,31 @@ export const SLOW_TO_SERVE = ['late', 'big'] as const
 /** `dying` works for longer than any monitor period. `picky` needs a file that only `PICKY_HOST` has. */
 export const FAILING_LATE = ['dying', 'picky'] as const
 /**
+ * When these programs listen, and from when they pass their health checks. `warming` passes only at the second check after it listens.
+ */
+const SLOW_TO_PASS: Readonly<Record<string, readonly [listensMs: number, passesMs: number] | undefined>> = {
+  ailing: [0, Infinity],
+  warming: [40_500, 43_000],
+  migrating: [0, 60_000],
+  importing: [150_000, 0],
+}
+/**
  * `needy` ends whenever the service in its variable NEEDS does not serve. `lengthy` is a migration that outlasts the loss of its node.
  * `deaf` listens only on loopback, and `tardy` after five minutes.
  */
-const ALL = [...PROGRAMS, ...SLOW_TO_SERVE, ...FAILING_LATE, 'needy', 'lengthy', 'deaf', 'tardy'] as const
+const ALL = [
+  ...PROGRAMS,
+  ...SLOW_TO_SERVE,
+  ...FAILING_LATE,
+  'needy',
+  'lengthy',
+  'deaf',
+  'tardy',
+  'ailing',
+  'warming',
+  'migrating',
+  'importing',
+] as const
 export type Program = (typeof ALL)[number]
 
 export const PICKY_HOST = 'm1'
@@ -44,7 +65,16 @@ interface Site {
 /** Whether the image runs until it is stopped. `sick` does so only without a health check. */
 export function isSound(spec: TaskSpec | undefined): boolean {
   const program = programOf(spec)
-  const isAlways = ['good', 'slow', 'stubborn', 'tardy', ...SLOW_TO_SERVE].includes(program)
+  const isAlways = [
+    'good',
+    'slow',
+    'stubborn',
+    'tardy',
+    'warming',
+    'migrating',
+    'importing',
+    ...SLOW_TO_SERVE,
+  ].includes(program)
   return isAlways || (program === 'sick' && !spec?.ContainerSpec?.Healthcheck)
 }
 
@@ -79,11 +109,12 @@ export function behaviourOf(spec: TaskSpec, random: SeededRandom, { host, regist
   const listensAfterMs = program === 'late' ? between(3_000, 7_000) : program === 'tardy' ? 300_000 : 0
   // A needy program ends before its health check could pass.
   const checkedAfterMs = program === 'needy' ? 1_000 : listensAfterMs
+  const [listensMs, passesMs] = SLOW_TO_PASS[program] ?? []
   return {
     pullMs: program === 'big' && !images.has(image) ? between(3_000, 8_000) : between(5, 400) * slow,
     createMs: between(5, 60),
     startMs: between(20, 300) * slow,
-    listensAfterMs,
+    listensAfterMs: listensMs ?? listensAfterMs,
     ...(program === 'deaf' && { ports: [], isOnLoopback: true }),
     imageMissing: (isUnknown || registry.isDown) && !images.has(image),
     ...(program === 'picky' &&
@@ -99,5 +130,6 @@ export function behaviourOf(spec: TaskSpec, random: SeededRandom, { host, regist
         { afterMs: checkedAfterMs + between(200, 1_500), verdict: program === 'sick' ? 'unhealthy' : 'healthy' },
       ],
     }),
+    ...(checked && passesMs !== undefined && { health: [], checks: { intervalMs: 2_000, retries: 3, passesMs } }),
   }
 }

@@ -43,6 +43,8 @@ export interface Behaviour {
         readonly isUnconfirmed?: true
       }[]
     | undefined
+  /** a health check that runs regularly, and fails until `passesMs` after the start; `health` must be empty then */
+  readonly checks?: { readonly intervalMs: number; readonly retries: number; readonly passesMs: number }
   /** how long the container runs on after the stop signal, and its exit code; by default it ends at once with 0 */
   readonly stop?: { readonly afterMs: number; readonly code: number }
   readonly output?: readonly string[]
@@ -304,7 +306,13 @@ export class SimulatedEngine {
   restart(containerId: string): ObservedContainer | undefined {
     const container = this.#containers.get(containerId)
     if (container?.view.state !== 'exited' || this.disabled.has(containerId)) return container?.view
-    const { outOfMemory: _memory, failedCheck: _check, isEndedByNode: _ended, ...view } = container.view
+    const {
+      outOfMemory: _memory,
+      failedCheck: _check,
+      isEndedByNode: _ended,
+      streak: _streak,
+      ...view
+    } = container.view
     container.view = { ...view, state: 'created', exitCode: 0, error: '', ports: container.ports }
     container.wasStopped = false
     if (container.isFromEarlierBoot) this.onResume(container.task)
@@ -327,7 +335,7 @@ export class SimulatedEngine {
     else if (ports?.length !== 0) listen()
     this.#change(container, {
       state: 'running',
-      startedAt: `${++this.#starts}`,
+      startedAt: formatTime(this.#clock.wallMs()).replace(/\d{6}Z$/, `${String(++this.#starts).padStart(6, '0')}Z`),
       pid: 1_000 + this.#starts,
       health: health ? 'starting' : 'none',
       ...(intervalMs && { intervalMs }),
@@ -340,6 +348,7 @@ export class SimulatedEngine {
         container.view = Output === undefined ? view : { ...view, failedCheck: { ExitCode: 1, Output } }
         this.#change(container, { health: verdict, ...(isUnconfirmed && { isUnconfirmed }) })
       })
+    this.#checkLater(container)
     if (exit)
       this.#later(container, exit.afterMs, () => {
         const LimitBytes = container.task.spec.Resources?.Limits?.MemoryBytes ?? 0
@@ -422,6 +431,25 @@ export class SimulatedEngine {
 
   #ofTask(taskId: string): SimulatedContainer | undefined {
     return [...this.#containers.values()].find(({ view }) => view.taskId === taskId)
+  }
+
+  #checkLater(container: SimulatedContainer): void {
+    const { checks } = container.behaviour
+    if (!checks) return
+    this.#later(container, checks.intervalMs, () => {
+      const { streak: { failures = 0, startsMs = [] } = {}, ...view } = container.view
+      container.view = view
+      if (this.#clock.nowMs() - container.startedMs! >= checks.passesMs) {
+        this.#change(container, { health: 'healthy' })
+        return
+      }
+      const { retries } = checks
+      // This is no event of the program, because it has not worked yet.
+      container.view = { ...view, health: failures + 1 >= retries ? 'unhealthy' : 'starting' }
+      const streak = { failures: failures + 1, retries, startsMs: [...startsMs, this.#clock.wallMs()].slice(-5) }
+      this.#change(container, { streak })
+      this.#checkLater(container)
+    })
   }
 
   #later(container: SimulatedContainer, afterMs: number, fire: () => void): void {
