@@ -44,7 +44,10 @@ const EVENTS = ['create', 'start', 'die', 'destroy', 'health_status', 'oom', 'ki
  * failed check is `exec_die`, which also fires for every check of every healthy container.
  */
 const HEALTH_POLL_MS = { first: 2_000, max: 15_000 }
-/** A user waits to see the first failed check, so the interval stays short until then, for this many inspections at most. */
+/**
+ * A user waits to see the first failed check, and a rollback may wait for the later ones of a first start. So the interval stays short
+ * until then, for this many inspections at most.
+ */
 const QUICK_LOOKS = 150
 /** An engine whose log driver hangs may never report an exit. */
 const LATE_EXIT_MS = 60_000
@@ -238,8 +241,8 @@ export class ContainerTracker {
     }
     this.#checkTimers.delete(containerId)
     if (!this.#tell || !awaitsCheck()) return
-    const isQuick =
-      looks < QUICK_LOOKS && !this.#known.get(containerId)?.container.failedCheck && !this.#early.overrules(containerId)
+    const { failedCheck, streak } = this.#known.get(containerId)?.container ?? {}
+    const isQuick = looks < QUICK_LOOKS && (!failedCheck || streak !== undefined) && !this.#early.overrules(containerId)
     const timer = this.#clock.setTimer(backoffMs(HEALTH_POLL_MS, isQuick ? 0 : looks), () => {
       if (awaitsCheck()) this.#tell?.(containerId)
       this.#followChecks(containerId, looks + 1)
