@@ -153,6 +153,16 @@ export const LEVELS = {
   replicaLogs: 18,
   /** An older manager does not tell clients which slots return after `compose start`. */
   returningSlots: 18,
+  /** An older leader would ignore `up --first-start`, and let a bad release keep its ten minutes. */
+  firstStartTimes: 18,
+  /** An older leader would forget the volumes that a stack may mount. */
+  volumeExceptions: 18,
+  /** An older leader would refuse a deployer the labels that mark external and hand-made secrets. */
+  payloadMarks: 18,
+  /** An older leader would stop a project whose node gets another host name, and refuse a deployer's label with that node's id. */
+  renamedNodes: 18,
+  /** An older node would ignore `volume restore --strip-components`, and restore the folder. */
+  strippedFolders: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -144,7 +144,7 @@ export const LIMITS = {
   forwardedConnections: 64,
   /** Open WebSockets of one `swarmctl ui` process. Each browser tab opens a few. */
   pageStreams: 200,
-  /** Concurrent actions of `swarmctl ui`; also the limit for plans that wait to be deployed. */
+  /** Concurrent actions of `swarmctl ui`; also the limit for plans that wait to be deployed, and for failures that wait to be dismissed. */
   pageActions: 16,
   /** One message from the web UI's page. It must have room for a Compose file of `textFileBytes`, encoded as JSON. */
   pageMessageBytes: 9 * MIB,

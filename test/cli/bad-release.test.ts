@@ -114,7 +114,7 @@ t.test('adding or dropping the flag makes no release, and runs no job', async (t
 })
 
 t.test('a time that is invalid, or that the managers would ignore, changes nothing', async (t) => {
-  const { up, cluster } = await project(t, LEVELS.stopTimes - 1)
+  const { up, cluster } = await project(t, LEVELS.firstStartTimes - 1)
   for (const time of ['-1s', '25h', 'soon'])
     t.match((await up({ web: GOOD }, `--first-start=${time}`)).stderr, 'invalid')
   t.match(await up({ web: GOOD }, '--first-start=1m'), { exitCode: 1, stderr: 'needs feature level' })

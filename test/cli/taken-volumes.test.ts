@@ -103,7 +103,7 @@ t.test('a permission is refused for a wrong name, and while a manager would forg
   const { run } = await moved(t, 'media')
   t.match(await run('stack allow shop --volume /srv'), { exitCode: 1, said: /must be the name of a volume/ })
   t.match(await run('stack allow shop --volume meida'), { exitCode: 0, said: /knows no volume meida yet/ })
-  const old = await moved(t, 'media', LEVELS.stopTimes - 1)
+  const old = await moved(t, 'media', LEVELS.volumeExceptions - 1)
   t.match(await old.run('stack allow shop --port 80 --volume media'), { exitCode: 1, said: /needs feature level/ })
   t.same(old.store.list('stack'), [])
 })

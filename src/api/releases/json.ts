@@ -54,7 +54,7 @@ export interface DeployRequest extends ReleaseOptions {
   readonly StopSeconds?: number
   /**
    * How long the release's new tasks may fail their health checks, in services whose `io.swarmctl.first-start` is the default of `up`. At
-   * most a day. Needs `LEVELS.stopTimes`.
+   * most a day. Needs `LEVELS.firstStartTimes`.
    */
   readonly FirstStartMs?: number
   /** The names of services whose steps fail with their first failed or unhealthy task, because the client can do without them. */

@@ -143,7 +143,7 @@ async function create(kind: PayloadKind, context: Context, flags: Flags, operand
   const client = await context.client()
   const labels = keyValues(flags.list('label'))
   // With the label of a stack, the object would look like one from that stack's files, which `up` replaces.
-  const isMarked = STACK_LABEL in labels && (await featureLevel(client)) >= LEVELS.stopTimes
+  const isMarked = STACK_LABEL in labels && (await featureLevel(client)) >= LEVELS.payloadMarks
   const body = {
     Name: name,
     Labels: { ...labels, ...(isMarked && { [BY_HAND_LABEL]: 'true' }) },

@@ -29,7 +29,7 @@ export class FirstStart {
    * @param formerPorts where its predecessor has listened
    */
   applyTo(task: Task, formerPorts: () => readonly number[] | undefined): Task {
-    if (!hasFeature(this.#view.cluster(), 'stopTimes')) return task
+    if (!hasFeature(this.#view.cluster(), 'firstStartTimes')) return task
     const givenFirstStartMs = this.#givenMs(task)
     const ports = this.#mayFailEarly() ? (formerPorts() ?? task.failsOnPorts) : undefined
     const failsOnPorts = ports?.filter((port) => !mayBeRandom(port)) ?? []

@@ -8,6 +8,8 @@ import { ClusterViolation } from '../world/cluster-violation.ts'
 import type { Client } from './cluster-client.ts'
 
 export const EXTERNAL_LABEL = 'io.swarmctl.external'
+/** Every service that the users move out has this host name. */
+export const STORE_HOSTNAME = 'database'
 const LOOK_MS = 100
 
 export class ExternalWatch {
@@ -45,8 +47,10 @@ export class ExternalWatch {
     if (!view || rewinds > 0) return
     const outside = new Set<string>()
     for (const { host, up, dataPlane } of machines)
-      for (const [key, { external }] of up ? dataPlane.state.services : []) {
+      for (const [key, { external, hostname, externalRoutes }] of up ? dataPlane.state.services : []) {
         if (external === undefined) continue
+        if (!externalRoutes && hostname !== STORE_HOSTNAME)
+          throw new ClusterViolation('an external service keeps its host name', `${host} has ${hostname} for ${key}`)
         outside.add(`${host}/${key}`)
         if (this.#outside.has(`${host}/${key}`)) continue
         this.#cluster.mark('external: a name leads outside')

@@ -8,6 +8,7 @@ import { BACKUP_SCENARIOS } from './scenario-backups.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
 import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
+import { FIRST_START_SCENARIOS } from './scenario-first-starts.ts'
 import { HEARTBEAT_SCENARIOS } from './scenario-heartbeats.ts'
 import { HOSTNAME_SCENARIOS } from './scenario-hostnames.ts'
 import { LISTENING_SCENARIOS } from './scenario-listening.ts'
@@ -32,7 +33,7 @@ const WITHOUT_RELEASES = {
   ...HOSTNAME_SCENARIOS,
   ...COMPOSE_SCENARIOS,
 }
-const WITH_RELEASES = { ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS, ...BACKUP_SCENARIOS }
+const WITH_RELEASES = { ...FIRST_START_SCENARIOS, ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS, ...BACKUP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS }
 
 export interface Settings {

@@ -13,7 +13,7 @@ const Healthcheck = { Test: ['CMD', 'true'] }
 
 export const FIRST_START_SCENARIOS = {
   async 'bad release without data'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('stopTimes')) return
+    if (stage.hasNodeWithout('firstStartTimes')) return
     await succeed(stage, [member(stage, WEB, 'good')])
     await deploy(stage, [member(stage, WEB, 'ailing')])
     await expectReturn(stage, 45_000)
@@ -21,7 +21,7 @@ export const FIRST_START_SCENARIOS = {
   },
 
   async 'bad release with data'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('stopTimes')) return
+    if (stage.hasNodeWithout('firstStartTimes')) return
     const web = (program: Program): ServiceSpec =>
       member(stage, WEB, program, { Mounts: [{ Source: 'first-start', Target: '/data' }] })
     await succeed(stage, [web('good')])
@@ -34,7 +34,7 @@ export const FIRST_START_SCENARIOS = {
   },
 
   async 'database that listens late'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('stopTimes')) return
+    if (stage.hasNodeWithout('firstStartTimes')) return
     const web = member(stage, WEB, 'needy', { Env: [`NEEDS=${DB}`] })
     const Labels = { ...web.Labels, [DEPENDS_ON_LABEL]: `${DB}:healthy` }
     await deploy(stage, [member(stage, DB, 'importing'), { ...web, Labels }])

@@ -53,7 +53,7 @@ export const HOSTNAME_SCENARIOS = {
   async 'swapped host names'(stage: Stage): Promise<void> {
     const { cluster, client } = stage
     const [home, other] = cluster.machines.filter(({ up, files }) => up && files).toReversed()
-    if (!home || !other || stage.hasNodeWithout('stopTimes')) return
+    if (!home || !other || stage.hasNodeWithout('renamedNodes')) return
     const rename = async (machine: SimMachine, Hostname: string): Promise<void> => {
       const perform = async (): Promise<void> => void Object.assign(machine.engine.description, { Hostname })
       await stage.ask({ text: `call ${machine.host} ${Hostname}`, scope: { kind: 'node' }, perform })

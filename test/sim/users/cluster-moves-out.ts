@@ -6,7 +6,7 @@ import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { updateService } from '../../../src/manager/control/services/services.ts'
 import { find } from '../../../src/manager/store/lookup.ts'
-import { EXTERNAL_LABEL } from '../checks/cluster-external.ts'
+import { EXTERNAL_LABEL, STORE_HOSTNAME } from '../checks/cluster-external.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'
 import type { Command } from './cluster-releases.ts'
 
@@ -21,7 +21,7 @@ export function storeSpec(Image: string, host?: string): ServiceSpec {
     Name: STORE,
     Labels: { [STACK_LABEL]: STACK },
     TaskTemplate: {
-      ContainerSpec: { Image },
+      ContainerSpec: { Image, Hostname: STORE_HOSTNAME },
       RestartPolicy: { Delay: SECOND_NS / 2 },
       Networks: [{ Target: STORE_NETWORK.Name }],
     },

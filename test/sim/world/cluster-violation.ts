@@ -24,6 +24,7 @@ export type ClusterProperty =
   | 'a replica has one log for each version'
   | 'depends_on'
   | 'a name leads outside only after the last task'
+  | 'an external service keeps its host name'
   | 'no automatic rollback changes the outside host'
   | 'a service returns to its volume'
   | 'a joiner runs only in the network of its owner'

@@ -34,9 +34,9 @@ function change(verb: 'allow' | 'disallow'): Command['run'] {
     }
     const client = await context.client()
     // An older leader would ignore the volumes, and apply the rest.
-    if (body.Volumes?.length && (await featureLevel(client)) < LEVELS.stopTimes)
+    if (body.Volumes?.length && (await featureLevel(client)) < LEVELS.volumeExceptions)
       throw new CliError(
-        `--volume needs feature level ${LEVELS.stopTimes}: upgrade every manager. Nothing was changed.`,
+        `--volume needs feature level ${LEVELS.volumeExceptions}: upgrade every manager. Nothing was changed.`,
       )
     const path = `/swarmd/stacks/${encodeURIComponent(stack)}/${verb}`
     const changed = await client.json<ChangedExceptionsJson>('POST', path, { body })

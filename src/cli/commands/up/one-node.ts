@@ -52,7 +52,7 @@ export function projectNode(given: string | undefined, { stack, current, nodes, 
     throw new CliError(
       `--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`,
     )
-  const pin = { stack, name: nameOf(named), nodeId: level >= LEVELS.stopTimes ? named.ID : '' }
+  const pin = { stack, name: nameOf(named), nodeId: level >= LEVELS.renamedNodes ? named.ID : '' }
   // Without an id, the pin may be the very one that has stayed with an earlier node of that name.
   if (!pinnedNodes(pin, nodes).includes(named))
     throw new CliError(

@@ -122,9 +122,9 @@ async function folderQuery(client: ApiClient, flags: Flags): Promise<Readonly<Re
   const strip = flags.uint('strip-components')
   if (strip === undefined) return flags.on('keep-folder') ? {} : { 'check-folder': true }
   // An older manager would ignore the number.
-  if (strip === 0 || (await featureLevel(client)) >= LEVELS.stopTimes) return { strip: String(strip) }
+  if (strip === 0 || (await featureLevel(client)) >= LEVELS.strippedFolders) return { strip: String(strip) }
   throw new CliError(
-    `--strip-components needs feature level ${LEVELS.stopTimes}: upgrade swarmd on every manager. Nothing was changed.`,
+    `--strip-components needs feature level ${LEVELS.strippedFolders}: upgrade swarmd on every manager. Nothing was changed.`,
   )
 }
 

@@ -82,7 +82,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
   const replaced = new Set<string>()
   // An older leader would refuse the label of external objects.
   const { External: _names, ...unmarked } = wanted
-  const plan = planStack(stack, hasFeature(view.cluster(), 'stopTimes') ? wanted : unmarked, {
+  const plan = planStack(stack, hasFeature(view.cluster(), 'payloadMarks') ? wanted : unmarked, {
     networks: view
       .list('network')
       .filter((network) => isOwn(network) || wantedNetworks.has(network.spec.Name ?? ''))

@@ -211,7 +211,7 @@ async function store(
 }
 
 function checkFirstStart(view: StoreView, firstStartMs: number): void {
-  requireLevel(view.cluster(), LEVELS.stopTimes, 'a time for the first start of tasks')
+  requireLevel(view.cluster(), LEVELS.firstStartTimes, 'a time for the first start of tasks')
   if (firstStartMs > MAX_FIRST_START_MS) throw refusal(`FirstStartMs must be at most ${MAX_FIRST_START_MS}`)
 }
 

@@ -75,7 +75,7 @@ function requested(view: StoreView, stack: string, given: Exceptions): Required<
   if (problem) throw refusal(problem)
   if (EXCEPTION_KINDS.every((kind) => !given[kind]?.length))
     throw refusal('name a network, host, port, folder, volume, secret or config')
-  if (given.volumes?.length) requireLevel(view.cluster(), LEVELS.stopTimes, 'an exception for a volume')
+  if (given.volumes?.length) requireLevel(view.cluster(), LEVELS.volumeExceptions, 'an exception for a volume')
   return spelledExceptions(given)
 }
 

@@ -62,9 +62,9 @@ export async function releasesFor(
   if (!plan.Surplus && services.some(hasProjectFiles))
     throw new CliError('mounted files of a project need a newer swarmd: upgrade every manager. Nothing was changed.')
   // An older leader would ignore the time, and stop a migration after ten minutes.
-  if (firstStartMs !== undefined && (plan.FeatureLevel ?? 0) < LEVELS.stopTimes)
+  if (firstStartMs !== undefined && (plan.FeatureLevel ?? 0) < LEVELS.firstStartTimes)
     throw new CliError(
-      `--first-start needs feature level ${LEVELS.stopTimes}: upgrade swarmd on every manager, or leave the flag out. Nothing was changed.`,
+      `--first-start needs feature level ${LEVELS.firstStartTimes}: upgrade swarmd on every manager, or leave the flag out. Nothing was changed.`,
     )
   const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
   const seconds = await sendableStopSeconds(await context.client(), stopSeconds, stoppedByPlan(plan))

@@ -243,7 +243,7 @@ function withFolderChoice(view: StoreView, place: Place, call: Call): Place {
   if (!/^\d{1,2}$/.test(strip)) throw refusal('the number of folders to strip must be from 0 to 99')
   const Strip = Number(strip)
   // An older node would ignore `Strip`, and restore the folder.
-  if (Strip > 0 && (view.get('node', place.nodeId)?.olderLevel ?? LEVELS.stopTimes) < LEVELS.stopTimes)
+  if (Strip > 0 && (view.get('node', place.nodeId)?.olderLevel ?? LEVELS.strippedFolders) < LEVELS.strippedFolders)
     throw new CodedError('CONFLICT', `the swarmd of node ${nodeName(view, place.nodeId)} is too old to strip folders`)
   return { ...place, options: { ...place.options, Strip, ChecksFolder: flagParameter(call, 'check-folder') } }
 }
