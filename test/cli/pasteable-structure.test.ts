@@ -48,9 +48,11 @@ const FOR_ELSEWHERE = {
   'daemon/api/authorization/access-guard.ts': 2,
   'daemon/api/cluster/services/mixed-images.ts': 1,
   'daemon/api/cluster/swarm/retirement-routes.ts': 1,
+  'daemon/lost-address-problems.ts': 1,
   'daemon/rejoin.ts': 1,
   'manager/problems/node-faults.ts': 1,
   'manager/problems/nodes.ts': 3,
+  'manager/problems/problem.ts': 1,
   'manager/rbac/rights-of.ts': 1,
 }
 

@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import type { NodeState, ServiceSpec } from '../../src/api/spec.ts'
 import { PROJECT_NODE_ID_LABEL } from '../../src/api/stacks/project-files.ts'
 import { unplacedServices } from '../../src/manager/backups/unplaced-services.ts'
-import { renamedNode } from '../../src/manager/dispatcher/renamed-node.ts'
+import { inheritedPins, renamedNode } from '../../src/manager/dispatcher/renamed-node.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { nodeSuitsService } from '../../src/manager/tasks/constraint.ts'
 import { standInLabels, standInTask } from '../../src/manager/volumes/claims/stand-in.ts'
@@ -34,28 +34,29 @@ async function pinned(t: Test, file = FILE) {
   return {
     ...{ up, store, db, rename, join },
     takeDown: (id: string) => change(id, 'down'),
-    remove: (id: string) => cluster.apply([{ kind: 'remove', objectKind: 'node', id }]),
+    remove: (id: string) =>
+      cluster.apply([...inheritedPins(store, store.get('node', id)!), { kind: 'remove', objectKind: 'node', id }]),
     places: (of = db()) =>
       store
         .list('node')
         .flatMap((node) => (nodeSuitsService(node, of) ? node.id : []))
         .sort()
         .join(),
-    asOfVersion09(): void {
+    withId(): void {
       const service = store.byName('service', 'myshop_db')!
-      const { [PROJECT_NODE_ID_LABEL]: _id, ...Labels } = service.spec.Labels ?? {}
+      const Labels = { ...service.spec.Labels, [PROJECT_NODE_ID_LABEL]: 'A' }
       cluster.apply([updateTo({ ...service, spec: { ...service.spec, Labels } })])
     },
   }
 }
 
-for (const isOld of [false, true]) {
+for (const hasId of [false, true]) {
   const start = async (t: Test) => {
     const p = await pinned(t)
-    if (isOld) p.asOfVersion09()
+    if (hasId) p.withId()
     return p
   }
-  t.test(isOld ? 'a project that 0.9.0 has deployed' : 'a project', async (t) => {
+  t.test(hasId ? 'a project that names its node’s id' : 'a project', async (t) => {
     t.test('stays on its renamed node, and no `up` that means this node changes its spec', async (t) => {
       const { up, db, rename, places } = await start(t)
       const before = db()
@@ -92,7 +93,7 @@ for (const isOld of [false, true]) {
     t.test('stays when two nodes swap their names, in any order, also with a reboot', async (t) => {
       const { rename, places, takeDown } = await start(t)
       rename('B', 'a')
-      t.equal(places(), 'A')
+      t.equal(places(), 'A,B', 'one of them may be about to be drained')
       rename('A', 'b')
       t.equal(places(), 'A')
       rename('A', 'a')
@@ -122,6 +123,15 @@ for (const isOld of [false, true]) {
       t.equal(places(), 'E', 'a machine that gets the name later')
     })
 
+    t.test('goes to the node that has taken its first name when its own is removed', async (t) => {
+      const { rename, remove, places } = await start(t)
+      rename('A', 'old')
+      rename('B', 'a')
+      t.equal(places(), 'A')
+      remove('A')
+      t.equal(places(), 'B')
+    })
+
     t.test('names --node while its node is gone, and takes a machine with its first name', async (t) => {
       const { up, store, rename, join, remove, places } = await start(t)
       rename('A', 'prod')
@@ -133,6 +143,10 @@ for (const isOld of [false, true]) {
     })
   })
 }
+
+t.test('a plain choice of a node gives the spec that 0.9.0 writes', async (t) => {
+  t.equal((await pinned(t)).db().Labels?.[PROJECT_NODE_ID_LABEL], undefined)
+})
 
 t.test('a former name also serves a project that is not on that node yet', async (t) => {
   const { up, rename, places } = await pinned(t)

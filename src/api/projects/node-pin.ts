@@ -12,13 +12,13 @@ export interface NodePin {
   readonly stack: string
   /** the node's host name when the pin was made */
   readonly name: string
-  /** The node's id at that time, which tells the pin from one for an earlier node of that name. Empty in pins of older versions. */
+  /** The node's id at that time, if that is needed to tell the pin from one for another node of that name. Otherwise empty. */
   readonly nodeId: string
 }
 
 /**
  * - `own`: the pin means this node, whatever its name is now.
- * - `borrowed`: the same, but the node has only taken the name while the pin's node was down, which may still return.
+ * - `borrowed`: the same, but the node has only taken the name while the pin's node still had it, which may get another.
  * - `foreign`: the pin means another node, although it has this node's name or id.
  */
 export type PinMark = NonNullable<Node['pinMarks']>[string]

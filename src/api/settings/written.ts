@@ -94,7 +94,7 @@ export const WRITTEN: readonly Setting[] = [
   row({
     label: PROJECT_NODE_ID_LABEL,
     scopes: ['service'],
-    help: 'the id that this node had when `up --node` chose it',
+    help: 'the id of that node, if its name has meant another node for this project',
     format: ANY_TEXT,
     level: LEVELS.renamedNodes,
     role: 'deployer',

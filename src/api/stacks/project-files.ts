@@ -14,7 +14,7 @@ export const FILLED_FROM_LABEL = 'io.swarmctl.filled-from'
 export const IMAGE_VOLUME_LABEL = 'io.swarmctl.image-volume'
 /** Label of a service whose project stays on one node: that node's host name when it was chosen. */
 export const PROJECT_NODE_LABEL = 'io.swarmctl.project-node'
-/** Label of such a service: that node's id when it was chosen. */
+/** Label of such a service: that node's id, if its name has meant another node before. */
 export const PROJECT_NODE_ID_LABEL = 'io.swarmctl.project-node-id'
 /** The first major version of the Docker Engine that mounts a part of a volume. */
 export const SUBPATH_ENGINE = 26

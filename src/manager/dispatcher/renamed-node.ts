@@ -27,15 +27,15 @@ export function renamedNode(view: StoreView, before: Node, next: Node): RenamedN
   for (const [key, pin] of pinsInUse(view)) {
     const lastName = cluster.pinnedHostnames?.[key] ?? pin.name
     const holders = view.list('node').filter((node) => node.id !== before.id && isPinnedTo(pin, node))
-    const mark =
-      old && isPinnedTo(pin, before)
+    const wasHolder = !!old && isPinnedTo(pin, before)
+    const mark = wasHolder
         ? keptMark(view, pin, before, holders)
         : takenMark(pin, lastName, next, old, holders)
     const isOurs = mark === 'own' || mark === 'borrowed'
     if (mark && (mark !== 'own' || !isSameHostname(name, pin.name))) marks[key] = mark
     const hostname = isOurs ? name : lastName
     if (hostname !== pin.name) hostnames[key] = hostname
-    for (const holder of isOurs && old ? holders.filter((node) => !isDown(node)) : []) {
+    for (const holder of isOurs && wasHolder ? holders.filter((node) => !isDown(node)) : []) {
       const loser = losers.get(holder.id) ?? holder
       losers.set(holder.id, { ...loser, pinMarks: { ...loser.pinMarks, [key]: 'foreign' } })
     }
@@ -55,6 +55,19 @@ export function renamedNode(view: StoreView, before: Node, next: Node): RenamedN
         : [updateTo({ ...cluster, pinnedHostnames: hostnames })]),
     ],
   }
+}
+
+/** Gives the pins that only this node has to the nodes that have taken its names. */
+export function inheritedPins(view: StoreView, removed: Node): Transaction {
+  const others = view.list('node').filter(({ id }) => id !== removed.id)
+  const left = [...pinsInUse(view)].filter(
+    ([, pin]) => isPinnedTo(pin, removed) && !others.some((node) => isPinnedTo(pin, node)),
+  )
+  return others.flatMap((node) => {
+    const keys = left.flatMap(([key, pin]) => (isSameHostname(node.description.Hostname, pin.name) ? key : []))
+    const marks = Object.entries(node.pinMarks ?? {}).filter(([key]) => !keys.includes(key))
+    return keys.length > 0 ? updateTo({ ...node, pinMarks: Object.fromEntries(marks) }) : []
+  })
 }
 
 /** Also those that a rollback can bring back. */
@@ -104,6 +117,6 @@ function takenMark(
   const [hasLastName, hasFirstName] = [isSameHostname(Hostname, lastName), isSameHostname(Hostname, pin.name)]
   if (holders.length === 0 && (hasLastName || hasFirstName)) return 'own'
   if (hasLastName && !old) return 'own'
-  if (hasLastName && holders.every(isDown)) return 'borrowed'
+  if (hasLastName) return 'borrowed'
   return hasFirstName || id === pin.nodeId ? 'foreign' : undefined
 }

@@ -3,6 +3,7 @@
 
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
+import { hasTimeOfUp } from '../../api/projects/has-time-of-up.ts'
 import { firstStartMs } from '../../api/services/service-labels.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { hasDefaultFirstStart } from '../../api/tasks/first-start.ts'
@@ -56,7 +57,7 @@ export class FirstStart {
     const service = this.#service
     this.#failsEarly ??=
       service.updateStatus?.State === 'updating' &&
-      hasDefaultFirstStart(service.spec.Labels) &&
+      hasTimeOfUp(service.spec) &&
       this.#rollsBack() &&
       !mayReachData(this.#view, service)
     return this.#failsEarly

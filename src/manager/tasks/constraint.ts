@@ -28,7 +28,7 @@ export function unmetConstraint(node: Node, constraints: readonly StoredConstrai
   const unmet = constraints.find((constraint) => !meets(node, constraint))
   if (!unmet) return undefined
   const { key, operator, value, pin } = unmet
-  if (pin) return `${unmet.text}: \`up --node\` has chosen another node`
+  if (pin) return `${unmet.text}: \`up --node\` has chosen another node; to move the project, give it the id ${node.id}`
   const lower = key.toLowerCase()
   const actual = lower === 'node.ip' ? node.status.address : propertyOf(node, lower, key)
   const has = actual === undefined ? 'no such property' : actual === '' ? 'the node has none' : `the node has ${actual}`

@@ -1,8 +1,8 @@
 // Tells a waiting user how long a new task may take to pass its health check or to listen, and how to shorten that. Pure.
 
+import { hasTimeOfUp } from '../../../api/projects/has-time-of-up.ts'
 import { progressDeadlineMs } from '../../../api/services/service-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
-import { hasDefaultFirstStart } from '../../../api/tasks/first-start.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { ServiceState } from './service-state.ts'
 
@@ -12,7 +12,7 @@ export function startTimeText({ service: { Spec, UpdateWaitsUntil }, tasks }: Se
   const until = ofCheck ?? UpdateWaitsUntil
   if (!until) return undefined
   const [goal, { label }] = ofCheck ? ['pass its check', SERVICE.firstStart] : ['listen', SERVICE.progressDeadline]
-  const takesFlag = hasDefaultFirstStart(Spec.Labels) && (ofCheck || progressDeadlineMs(Spec.Labels) === undefined)
+  const takesFlag = hasTimeOfUp(Spec) && (ofCheck || progressDeadlineMs(Spec.Labels) === undefined)
   const remedy = takesFlag ? 'run the same `up` with --first-start and a time' : `give it a shorter ${label}`
   const time = printable(until).replace(/\.\d+Z$/, 'Z')
   return `${Spec.Name} may be starting or migrating data, so it has until ${time} to ${goal}. To shorten this wait, ${remedy}.`

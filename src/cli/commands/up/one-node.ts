@@ -52,8 +52,10 @@ export function projectNode(given: string | undefined, { stack, current, nodes, 
     throw new CliError(
       `--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`,
     )
-  const pin = { stack, name: nameOf(named), nodeId: level >= LEVELS.renamedNodes ? named.ID : '' }
-  // Without an id, the pin may be the very one that has stayed with an earlier node of that name.
+  // Without an id, the pin may be the very one that has stayed with an earlier node of that name. But an older client would drop the id.
+  const plain = { stack, name: nameOf(named), nodeId: '' }
+  const [first, second] = pinnedNodes(plain, nodes)
+  const pin = (first === named && !second) || level < LEVELS.renamedNodes ? plain : { ...plain, nodeId: named.ID }
   if (!pinnedNodes(pin, nodes).includes(named))
     throw new CliError(
       `--node: for this project, ${quote(pin.name)} still means another node: finish the upgrade of the managers, or give ${named.ID} a new host name`,

@@ -7,6 +7,7 @@ import { validateLabelSize } from '../../../api/validation/sizes.ts'
 import { type BlockerJson, retirementRefusal } from '../../../api/volumes/retirement.ts'
 import type { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
+import { inheritedPins } from '../../dispatcher/renamed-node.ts'
 import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
@@ -91,7 +92,7 @@ export async function removeNode(context: ControlContext, input: string, force: 
   await proposeRemoval(context, 'node', input, (node, view) => {
     requireRemovable(context, node, force)
     return [
-      ...consequences(view, node.id).slice(0, MAX_CHANGES_PER_ENTRY - 1),
+      ...[...consequences(view, node.id), ...inheritedPins(view, node)].slice(0, MAX_CHANGES_PER_ENTRY - 1),
       { kind: 'remove', objectKind: 'node', id: node.id, expectedVersion: node.meta.version },
     ]
   })
