@@ -99,6 +99,22 @@ t.test('a time in the file wins over the flag, and a new one reaches a task that
   t.equal(await assignedTime(), '120000ms')
 })
 
+t.test('a stated time that equals the default gets its new spelling only with a change of its service', async (t) => {
+  const { up, cluster } = await project(t)
+  const report = 'image: "ok:exit-100", deploy: {mode: replicated-job}'
+  const stated = `${GOOD}, deploy: {labels: {${LABEL}: 10m}}`
+  const labels = () => ['web', 'api'].map((key) => cluster.store.byName('service', `shop_${key}`)?.spec.Labels?.[LABEL])
+  // This stores what 0.9.0 has stored for a stated time.
+  await up({ web: GOOD, report })
+  t.match(await up({ web: stated, report }), { exitCode: 0, stdout: 'is unchanged' })
+  await up({ web: stated, api: stated, report })
+  t.same(labels(), ['10m', '10m0s'])
+  const changed = { web: `${stated}, user: a`, api: stated, report }
+  await up(changed)
+  t.same(labels(), ['10m0s', '10m0s'])
+  t.match(await up(changed), { exitCode: 0, stdout: 'is unchanged' })
+})
+
 t.test('adding or dropping the flag makes no release, and runs no job', async (t) => {
   const { up, compose, cluster } = await project(t)
   const services = { web: GOOD, report: 'image: "ok:exit-100", deploy: {mode: replicated-job}' }

@@ -51,6 +51,8 @@ export interface DesiredStack {
   readonly isProject?: boolean
   /** the services whose completion another one of the files awaits, even one that is not selected */
   readonly migrations?: readonly string[]
+  /** the services whose files state the time that is also the default of `up` for a first start */
+  readonly statingFirstStart?: readonly string[]
 }
 
 export interface Selection {

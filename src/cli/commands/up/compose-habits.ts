@@ -49,11 +49,13 @@ export function withDeployedHabits(
   desired: DesiredStack,
   current: readonly ServiceSpec[],
 ): DesiredStack {
-  const habitual = withSpecs(desired, (given) => {
-    const spec = hasDefaultFirstStart(given.Labels)
-      ? { ...given, Labels: { ...given.Labels, ...STATED_FIRST_START } }
-      : given
-    const before = current.find(({ Name }) => Name === spec.Name)
+  const statingFirstStart = desired.services.flatMap(({ Spec: { Name = '', Labels } }) =>
+    hasDefaultFirstStart(Labels) ? Name : [],
+  )
+  const noted = { ...desired, statingFirstStart }
+  const habitual = withSpecs(noted, (given) => {
+    const before = current.find(({ Name }) => Name === given.Name)
+    const spec = hasDefaultFirstStart(before?.Labels) ? given : withStatedFirstStart(noted, given)
     const has = before?.Labels?.[SERVICE.firstStart.label] !== undefined
     if (!before || !(has || pathsIn(before).length > 0)) return spec
     // Before 0.7.0, a start-first database did not get the label.
@@ -82,7 +84,7 @@ export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known:
       ({ Kind, Name, Action }) => Kind === 'service' && Name === spec.Name && Action !== 'none',
     )
     const isDue = !specsEqual(pathsIn(complete), pathsIn(spec)) && releaseSteps(spec.Labels).length === 0
-    return isChanged || isDue || pathsIn(spec).some(isLeft) ? complete : spec
+    return isChanged || isDue || pathsIn(spec).some(isLeft) ? withStatedFirstStart(desired, complete) : spec
   })
   if (specsEqual(next.services, desired.services)) return desired
   return hasChanges(plan)
@@ -117,6 +119,11 @@ export function adoptionWarnings(
         `service ${Spec.Name} keeps the data in ${printable(path)} from its next update on. Before you drain its node, run \`${PROGRAM} service update --force ${Spec.Name}\``,
     )
   })
+}
+
+function withStatedFirstStart({ statingFirstStart = [] }: DesiredStack, spec: ServiceSpec): ServiceSpec {
+  const isStated = statingFirstStart.includes(spec.Name ?? '')
+  return isStated ? { ...spec, Labels: { ...spec.Labels, ...STATED_FIRST_START } } : spec
 }
 
 function pathsIn({ TaskTemplate }: ServiceSpec): readonly string[] {
