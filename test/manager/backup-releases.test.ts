@@ -6,6 +6,7 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { parseTime, sleep } from '../../src/lib/time/clock.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { startBackups } from './support/backup-cluster.ts'
 import { after, shopJob, shopService } from './support/released-stack.ts'
 import { stepped, stepRuns } from './support/stepped-stack.ts'
@@ -69,7 +70,8 @@ t.test(
     elect()
     cluster.elect()
     await cluster.clock.advance(35_000)
-    t.match(reason(), /^its migration waits for the backup that is under way, until \S+Z at most$/)
+    t.match(reason(), /^its migration waits for the backup that is under way, until \S+Z at most\. /)
+    t.match(reason(), /To end the wait, .*`swarmctl backup off`.* until `swarmctl backup init`/)
     t.same(stepRuns(shop), [])
     t.match(await ended(id), { hasFailed: false })
     await cluster.clock.advance(1_000)
@@ -106,6 +108,17 @@ t.test('no release waits that has no migration, nor a rollback, nor any once bac
   await cluster.clock.advance(1_000)
   t.equal(stepRuns(shop).length, 1)
   t.ok(cluster.clock.nowMs() - startMs < MINUTE_MS - 5_000)
+})
+
+t.test('the wait names no command that a recovered cluster refuses', async (t) => {
+  const { shop, cluster, request, reason } = await start(t, 10 * MINUTE_MS)
+  const repository = cluster.store.get('repository', REPOSITORY_ID)!
+  await cluster.write([updateTo({ ...repository, recovery: {} as NonNullable<typeof repository.recovery> })])
+  await request()
+  await cluster.clock.advance(1_000)
+  await shop.submit(FORMS.pre_start(1))
+  await cluster.clock.advance(1_000)
+  t.match(reason(), /at most$/)
 })
 
 t.test('a run waits for all steps of a release that has begun, but not for its new tasks', async (t) => {

@@ -9,6 +9,9 @@ import { unchanged } from '../store/unchanged.ts'
 import { endOfHold, holdsOn } from '../tasks/backup-hold.ts'
 import { toSecond } from '../volumes/records/volume-texts.ts'
 
+const WAY_OUT =
+  'To end the wait, an admin can run `swarmctl backup off`. That ends all backups, until `swarmctl backup init` gets the password and the credentials again'
+
 /** The step as it waits for a backup; undefined if it may start its migration. */
 export function awaitingBackup(
   view: StoreView,
@@ -18,7 +21,9 @@ export function awaitingBackup(
 ): ReleaseStep | undefined {
   const untilMs = Math.max(...holdsOn(view, release).map((read) => endOfHold(read, nowMs)))
   if (untilMs <= nowMs) return undefined
-  const reason = `its migration waits for the backup that is under way, until ${toSecond(formatTime(untilMs))} at most`
+  const wait = `its migration waits for the backup that is under way, until ${toSecond(formatTime(untilMs))} at most`
+  // A recovered cluster refuses `backup off`.
+  const reason = view.get('repository', REPOSITORY_ID)?.recovery ? wait : `${wait}. ${WAY_OUT}`
   return { ...step, reason, backupWait: { sinceMs: step.backupWait?.sinceMs ?? nowMs, untilMs } }
 }
 
