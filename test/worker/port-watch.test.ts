@@ -62,6 +62,15 @@ t.test('the first listener of a task that publishes a port is seen within 2 s, h
   }
 })
 
+t.test('the first listener of a healthy task is seen within 5 s, because a migration may wait for it', async (t) => {
+  const { clock, program, watch, ports } = watched({}, [])
+  watch.follow(makeTask({ id: 'a' }), { health: 'healthy' } as ObservedContainer)
+  await clock.advance(5 * MINUTE_MS)
+  program.ports = [5432]
+  await clock.advance(5_000)
+  t.same(ports(), [5432])
+})
+
 t.test('a listener that replaces another one is seen soon in the first minute, and in the end later', async (t) => {
   const { clock, program, ports } = watched()
   await clock.advance(MINUTE_MS - 1)

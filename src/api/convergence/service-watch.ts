@@ -263,7 +263,9 @@ export class ServiceWatch {
     const awaited =
       awaitsStoppingTask(tasks, wallMs) ||
       tasks.some(({ Status }) => parseTime(Status.FirstStartUntil ?? '') > wallMs) ||
-      tasks.flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs))).some(({ Name }) => isAwaited?.get(Name))
+      tasks
+        .flatMap((task) => servicesOf(taskWait(slotTask(task), nowMs)))
+        .some(({ Name, IsSilent }) => IsSilent || isAwaited?.get(Name))
     const lastedMs = this.#noProgress.lastedMs(
       `${stage.kind} ${awaited} ${service.UpdateStatus?.State} ${states.join()}`,
       nowMs,
@@ -409,8 +411,8 @@ export class ServiceWatch {
     nowMs: number,
   ): Lack | undefined {
     const mayStillWork = (Until: AwaitedService['Until']) => Until === 'completed' && !this.#options.awaitsCompletions
-    const mayCome = ({ Name, Until }: AwaitedService) =>
-      isAwaited?.get(Name) || (Until !== 'created' && (mayStillWork(Until) || !isAwaited?.has(Name)))
+    const mayCome = ({ Name, Until, IsSilent }: AwaitedService) =>
+      IsSilent || isAwaited?.get(Name) || (Until !== 'created' && (mayStillWork(Until) || !isAwaited?.has(Name)))
     const endsByItself = ({ wait }: Lack): boolean =>
       wait.For === 'services' ? wait.Services.every(mayCome) : wait.For === 'volume-move' || wait.For === 'readiness'
     const [first] = waits

@@ -80,6 +80,8 @@ export interface AwaitedService {
   readonly HasNoReplicas?: true
   /** so the wait also ends when the service fails */
   readonly IsOptional?: true
+  /** It is healthy, but listens on no port yet. This wait has a limit. */
+  readonly IsSilent?: true
 }
 
 export const UNTIL_WORDS: Readonly<Record<AwaitedService['Until'], string>> = {
@@ -170,7 +172,8 @@ function roundedUp(durationMs: number): string {
   return minutes < 120 ? countText(minutes, 'minute') : countText(Math.ceil(minutes / 60), 'hour')
 }
 
-function serviceText({ Name, Until, HasNoReplicas }: AwaitedService): string {
+function serviceText({ Name, Until, HasNoReplicas, IsSilent }: AwaitedService): string {
+  if (IsSilent) return `service ${Name} to listen on a port`
   return `service ${Name} ${UNTIL_WORDS[Until]}${HasNoReplicas ? ', but it has 0 replicas' : ''}`
 }
 

@@ -56,7 +56,7 @@ export interface ReleaseStep {
   readonly crashingSince?: string
   /** The crashes have gone on after `recheckedAt`, so the release's time limit no longer grows for a trial. */
   readonly keepsCrashing?: true
-  /** The service's crashes do not count for now, because this service, which it needs, has been slow to listen. */
+  /** A needed service that has been slow to listen. So crashes do not count for now, or a `pre_start` step waits. */
   readonly awaitedListener?: string
   /** for users: what the step waits for, why it has failed, or a warning once it is done */
   readonly reason?: string

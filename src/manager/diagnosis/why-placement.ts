@@ -29,11 +29,16 @@ const MAX_CANDIDATES = 50
  * certain nodes, so only those nodes are checked.
  * @param map must be built from the whole store, because tasks that the caller cannot see use resources too; it is changed
  */
-export function placementOf(view: StoreView, waiting: readonly Task[], map: ClusterMap): WhyPlacementJson | undefined {
+export function placementOf(
+  view: StoreView,
+  waiting: readonly Task[],
+  map: ClusterMap,
+  nowMs: number,
+): WhyPlacementJson | undefined {
   const task = newest(waiting)
   // While the service waits for the services that it depends on, its tasks need no node yet, so there is no placement to explain.
   const whole = wholeView(view)
-  if (!task || waitsFor(whole, whole.get('service', task.serviceId))) return undefined
+  if (!task || waitsFor(whole, whole.get('service', task.serviceId), nowMs)) return undefined
   if (removedWriterWait(whole, [storedObject(view, task)])) return undefined
   for (const other of aheadOf(whole, task)) map.keepFor(other)
   const filters = filtersWithVolumes(whole, storedObject(view, task))

@@ -45,7 +45,7 @@ import { placementOf, placementSummary, roomHolders } from './why-placement.ts'
 export function whyTask(view: StoreView, task: Task, map: ClusterMap | undefined, options: WhyOptions): WhyJson {
   const service = view.get('service', task.serviceId)
   const slot = slotTasks(view, task)
-  const placement = map && awaitsNode(task) ? placementOf(view, [task], map) : undefined
+  const placement = map && awaitsNode(task) ? placementOf(view, [task], map, options.nowMs) : undefined
   const waits = taskWaits(view, task, options.nowMs)
   const isDelayed = restartDelayEndMs(view, task, options.nowMs) !== undefined
   const because = [

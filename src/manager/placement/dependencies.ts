@@ -9,6 +9,7 @@ import { externalHost } from '../../api/services/external-host.ts'
 import { networkOwnerName } from '../../api/services/service-labels.ts'
 import { compareTaskStates, type Labels, type ServiceSpec } from '../../api/spec.ts'
 import { type Dependency, dependenciesOf } from '../../api/stacks/depends-on.ts'
+import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeSuitsService } from '../tasks/constraint.ts'
 import { servingHost } from '../tasks/external.ts'
@@ -17,6 +18,7 @@ import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts
 import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
 import { tasksSinceStop, withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
 import { isGivenUp } from './failed-dependency.ts'
+import { silentServer } from './silent-server.ts'
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
@@ -24,15 +26,35 @@ export interface Waiting {
   readonly wait: TaskWait
   /** names of the services that have to become ready first */
   readonly services: readonly string[]
+  /** when a server that does not listen is no longer awaited, which no event announces */
+  readonly againAtMs?: number
 }
 
 /** Returns what the service's tasks have to wait for; undefined if they may start. */
-export function waitsFor(view: StoreView, service: Service | undefined): Waiting | undefined {
+export function waitsFor(view: StoreView, service: Service | undefined, nowMs: number): Waiting | undefined {
   if (!service) return undefined
   if (service.hold) return { text: `waiting for you: ${service.hold}`, wait: { For: 'volume' }, services: [] }
-  const unmet = unmetDependencies(view, service)
+  const needed = dependenciesInForce(view, service)
+  const unmet = unmetDependencies(view, service, needed)
   const missing = unmet.length > 0 ? unmet : missingOwner(view, service)
-  if (missing.length === 0) return undefined
+  return missing.length > 0 ? waitingFor(missing) : waitsForPorts(view, service.spec, needed, nowMs)
+}
+
+/** Returns the wait for those of the dependencies that are healthy, but do not listen yet; undefined if there is none. */
+export function waitsForPorts(
+  view: StoreView,
+  client: ServiceSpec,
+  needed: readonly Dependency[],
+  nowMs: number,
+): Waiting | undefined {
+  const silent = needed.flatMap((one) => silentServer(view, client, one, nowMs) ?? [])
+  if (silent.length === 0) return undefined
+  const ends = silent.map(({ untilMs }) => untilMs)
+  const waiting = waitingFor(silent.map(({ awaited }) => awaited))
+  return { ...waiting, wait: { ...waiting.wait, Until: formatTime(Math.max(...ends)) }, againAtMs: Math.min(...ends) }
+}
+
+function waitingFor(missing: readonly AwaitedService[]): Waiting {
   return {
     text: awaitedText(missing),
     wait: { For: 'services', Services: missing },
@@ -40,15 +62,24 @@ export function waitsFor(view: StoreView, service: Service | undefined): Waiting
   }
 }
 
-function unmetDependencies(view: StoreView, service: Service): readonly AwaitedService[] {
+function dependenciesInForce(view: StoreView, service: Service): readonly Dependency[] {
   const needed = dependenciesOf(service.spec.Labels)
   if (needed.length === 0) return []
   const tasks = view.tasksOfService(service.id)
   const sinceStop = tasksSinceStop(tasks)
   if ((sinceStop ?? tasks).some(hasStarted)) return []
   const hasServed = sinceStop !== undefined && tasks.some((task) => hasStarted(task) || task.stopAt !== undefined)
-  const unmet = (hasServed ? startingAgain(view, needed) : needed).flatMap((one) => {
-    if (dependsOn(view, one.service, service.spec.Name ?? '')) return []
+  return (hasServed ? startingAgain(view, needed) : needed).filter(
+    (one) => !dependsOn(view, one.service, service.spec.Name ?? ''),
+  )
+}
+
+function unmetDependencies(
+  view: StoreView,
+  service: Service,
+  needed: readonly Dependency[],
+): readonly AwaitedService[] {
+  const unmet = needed.flatMap((one) => {
     const what = missingOf(view, service, one)
     if (what === undefined || (one.isOptional && isGivenUp(view, service, one))) return []
     return [{ ...awaited(view, one.service, what), ...(one.isOptional && { IsOptional: true as const }) }]

@@ -19,7 +19,7 @@ import { releasedServices, withoutRunReleases } from './history.ts'
 import { overtaken } from './new-release.ts'
 import { nextSteps } from './next-steps.ts'
 import { partialRelease } from './partial-release.ts'
-import type { StepWatches } from './step-watches.ts'
+import { POLL_MS, type StepWatches } from './step-watches.ts'
 
 /** The minimum time between two writes of a release's progress is this times its number of steps, because each write stores all steps. */
 const REST_MS_PER_STEP = 1
@@ -57,7 +57,9 @@ export function applyRelease(
 
   const evaluated = evaluateSteps(observation, watches, nowMs)
   const next = nextSteps(observation, evaluated.steps, context)
-  const nextLookMs = Math.min(evaluated.nextLookMs, endOfBackupWait(next.steps, nowMs))
+  // A new leader does not watch a server whose step is done, and no event announces the end of the wait for its port.
+  const pollMs = next.steps.some(({ awaitedListener }) => awaitedListener) ? nowMs + POLL_MS : Infinity
+  const nextLookMs = Math.min(evaluated.nextLookMs, endOfBackupWait(next.steps, nowMs), pollMs)
   const deadlineMs = deadlineOf(view, { ...release, steps: next.steps }, nextLookMs, context)
   const isOpen = ({ service, state }: ReleaseStep): boolean =>
     state === 'applied' || (state === 'waiting' && !next.held.has(service))

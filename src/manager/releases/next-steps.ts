@@ -39,7 +39,7 @@ export function nextSteps(
   const revisions = revisionsIn(view, release)
   const handOver = handOverIn(view, release, evaluated)
   const specOf = (name: string) => (isRestoring(release.cause) ? undefined : revisions.get(name)?.spec)
-  const order = removalOrder(observation, evaluated, specOf, handOver)
+  const order = removalOrder(observation, evaluated, specOf, handOver, context.nowMs)
   const writes = new Map<string, Transaction>()
   const failed = evaluated.filter(({ state }) => state === 'failed')
   const starts = (step: ReleaseStep): boolean => step.runsPreStart === true || startsMigration(view, release, step)
@@ -52,7 +52,7 @@ export function nextSteps(
     if (!isWaiting(step) || order.yields(step)) return step
     // A step normally does not wait for a service that the release leaves unchanged. But if that service has failed and the step's
     // `pre_start` job depends on it, hold the step back, or the job would wait until its timeout.
-    const awaited = awaitedByPreStart(view, step)
+    const awaited = awaitedByPreStart(view, step, context.nowMs)
     const others = [...order.holders(step), ...failed.filter(({ service }) => awaited.includes(service))]
     if (others.length > 0) {
       held.add(step.service)
@@ -61,7 +61,7 @@ export function nextSteps(
     const current = services.get(step.service)
     const migration = runningMigration(view, release, step, current)
     if (migration) return inState(step, migration.state, migration.reason)
-    const hooks = preStartOf(view, release, step, current)
+    const hooks = preStartOf(view, release, step, current, context.nowMs)
     // The report of the failure would call a server down that is only seconds from its return.
     if (hooks.kind === 'failed' && current && isReturning(view, current.id))
       return inState(step, 'waiting', `${hooks.reason}; waiting for the service to start again`)

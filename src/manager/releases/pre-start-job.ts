@@ -42,19 +42,24 @@ export function stepJobCreation(view: StoreView, run: StepRun, wallMs: number): 
   return [unchanged(run.release), ...creationOf(view, stepJob(view, writer, run))]
 }
 
+/** Without its name. */
+export function stepJobSpec(run: StepRun): ServiceSpec {
+  const { TaskTemplate: task = {} } = run.revision.spec
+  return {
+    Labels: jobLabels(run),
+    TaskTemplate: standInTask(task, stepContainer(task.ContainerSpec ?? {}, run.step), run.release.stack),
+    ...STAND_IN_MODE,
+  }
+}
+
 function stepJob(view: StoreView, writer: Writer, run: StepRun): Service {
   const { release, revision, step, current } = run
   const { Name: service = '', TaskTemplate: task = {} } = revision.spec
   const id = stepJobId(release.id, service, step.number)
   const name = stepJobName(service, step.number, id)
-  const spec: ServiceSpec = {
-    Labels: jobLabels(run),
-    TaskTemplate: standInTask(task, stepContainer(task.ContainerSpec ?? {}, step), release.stack),
-    ...STAND_IN_MODE,
-  }
   const standsFor = replicaOf(view, revision.spec, current, current?.id ?? id)
   const login = stepLogin(step, task.ContainerSpec?.Image ?? '', revision.registryAuth)
-  const { plainVolumes: _all, ...job } = newService(writer, id, storedServiceSpec(spec, name), login)
+  const { plainVolumes: _all, ...job } = newService(writer, id, storedServiceSpec(stepJobSpec(run), name), login)
   return {
     ...job,
     ...plainVolumes(writer.rights, revision.spec, current),

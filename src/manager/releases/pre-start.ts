@@ -2,15 +2,16 @@
 
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
+import { waitLine } from '../../api/observe/task-wait.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { type Dependency, dependenciesOf } from '../../api/stacks/depends-on.ts'
 import { formatDuration } from '../../lib/go-text/fmt.ts'
-import { waitsFor } from '../placement/dependencies.ts'
+import { waitsFor, waitsForPorts } from '../placement/dependencies.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEnded, isDown, isLive, mayRun } from '../tasks/slots.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { revisionsIn } from './history.ts'
-import { type StepRun, stepJobId } from './pre-start-job.ts'
+import { type StepRun, stepJobId, stepJobSpec } from './pre-start-job.ts'
 
 export type PreStart =
   /** No `pre_start` step is left to run, so the service may get its new spec. */
@@ -19,7 +20,7 @@ export type PreStart =
 interface Unfinished {
   readonly kind: 'waiting' | 'failed'
   readonly reason: string
-  readonly ids?: Pick<ReleaseStep, 'preStartJobId' | 'taskId'>
+  readonly ids?: Pick<ReleaseStep, 'preStartJobId' | 'taskId' | 'awaitedListener'>
 }
 
 const PASSED: PreStart = { kind: 'passed' }
@@ -31,6 +32,7 @@ export function preStartOf(
   release: Release,
   step: ReleaseStep,
   current: Service | undefined,
+  nowMs: number,
 ): PreStart {
   const revision = revisionsIn(view, release).get(step.service)
   if (release.cause !== 'deploy' || !revision) return PASSED
@@ -45,13 +47,26 @@ export function preStartOf(
   const next = hooks[at + 1]
   if (!next) return PASSED
   const dependencies = openDependencies(view, release, step.service)
-  return { kind: 'next', run: { release, revision, step: next, current, dependencies } }
+  const run = { release, revision, step: next, current, dependencies }
+  return awaitingPorts(view, run, nowMs) ?? { kind: 'next', run }
+}
+
+/** The scheduler would hold the job too, but that time would count against its `x-timeout`. */
+function awaitingPorts(view: StoreView, run: StepRun, nowMs: number): Unfinished | undefined {
+  const waiting = waitsForPorts(view, stepJobSpec(run), run.dependencies, nowMs)
+  if (!waiting) return undefined
+  const reason = `pre_start step ${run.step.number} is ${waitLine(waiting.wait)}`
+  return { kind: 'waiting', reason, ids: { awaitedListener: waiting.services.join(', ') } }
 }
 
 /** The required services for which the step's `pre_start` job waits before it gets a node. */
-export function awaitedByPreStart(view: StoreView, { preStartJobId = '' }: ReleaseStep): readonly string[] {
+export function awaitedByPreStart(
+  view: StoreView,
+  { preStartJobId = '' }: ReleaseStep,
+  nowMs: number,
+): readonly string[] {
   const isPlaced = view.tasksOfService(preStartJobId).some(({ nodeId }) => nodeId !== '')
-  const wait = isPlaced ? undefined : waitsFor(view, view.get('service', preStartJobId))?.wait
+  const wait = isPlaced ? undefined : waitsFor(view, view.get('service', preStartJobId), nowMs)?.wait
   return wait?.For === 'services' ? wait.Services.flatMap(({ Name, IsOptional }) => (IsOptional ? [] : Name)) : []
 }
 

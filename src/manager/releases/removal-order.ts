@@ -37,6 +37,7 @@ export function removalOrder(
   steps: readonly ReleaseStep[],
   specOf: (service: string) => ServiceSpec | undefined,
   handOver: HandOver,
+  nowMs: number,
 ): RemovalOrder {
   const { view, release, services } = observation
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
@@ -77,7 +78,7 @@ export function removalOrder(
   const isNeededNow = ({ neededBy, kind }: Obstacle): boolean => {
     const step = byName.get(neededBy)!
     if (step.state !== 'waiting' || dependencies(step).length > 0) return false
-    return kind === 'volume' || preStartOf(view, release, step, services.get(neededBy)).kind === 'passed'
+    return kind === 'volume' || preStartOf(view, release, step, services.get(neededBy), nowMs).kind === 'passed'
   }
   const due = new Set([
     ...obstacles.filter(isNeededNow).map(({ holder }) => holder),

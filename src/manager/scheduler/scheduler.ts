@@ -116,7 +116,7 @@ export class Scheduler implements Controller {
     const writer = removedWriterWait(view, waiting)
     // That wait also ends when the writer's node goes down, or its task is deleted.
     if (writer) for (const ids of [this.#unplaced, this.#needRoom]) ids.add(serviceId)
-    const dependency = writer ?? (waiting.length > 0 ? waitsFor(view, service) : undefined)
+    const dependency = writer ?? (waiting.length > 0 ? waitsFor(view, service, context.nowMs) : undefined)
     const awaited = dependency?.services ?? waiting.flatMap((task) => networkOwnerName(task.serviceLabels) ?? [])
     if (awaited.length > 0) this.#dependent.set(serviceId, awaited)
     for (const name of awaited) this.#awaited.add(name, serviceId)
@@ -125,6 +125,7 @@ export class Scheduler implements Controller {
         transactions: packChanges(
           waiting.flatMap((task) => leavePending(task, dependency.text, context.nowMs, dependency.wait)),
         ),
+        requeueAtMs: dependency.againAtMs,
       }
     }
     const last = newest(waiting)
@@ -170,7 +171,11 @@ export class Scheduler implements Controller {
       bindSources(task).length === 0
     if (!this.#hasReadStore || tasks.length === 0 || tasks.length < changes.length || !tasks.every(isPlain))
       return transactions
-    if (view.tasksOfService(service.id).some(isWaiting) || waitsFor(view, service) || removedWriterWait(view, tasks))
+    if (
+      view.tasksOfService(service.id).some(isWaiting) ||
+      waitsFor(view, service, context.nowMs) ||
+      removedWriterWait(view, tasks)
+    )
       return transactions
     if (readyToPlace(view, tasks, context).length < tasks.length) return transactions
     const pass = new PlacementPass(this.#map, this.#volumes, view, context, () => false)
@@ -199,6 +204,7 @@ function hasOtherState(old: Task, next: Task): boolean {
     was.state !== is.state ||
     old.desiredState !== next.desiredState ||
     was.health !== is.health ||
+    was.listeningPorts?.length !== is.listeningPorts?.length ||
     was.wait?.For !== is.wait?.For
   )
 }

@@ -4,7 +4,7 @@
 import { LIMITS } from '../../api/limits.ts'
 import { HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
-import { closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/tasks/listening.ts'
+import { CLOSED_MAX_MS, closedPorts, LISTEN_MAX_MS, mayBeRandom, targetPorts } from '../../api/tasks/listening.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Executor, Listeners, ObservedContainer } from '../executor.ts'
 import { type ListenWait, listenWait, passesCheck } from './listen-wait.ts'
@@ -25,6 +25,7 @@ const PACE = {
   waiting: { share: 1 / 20, leastMs: 20, mostMs: 250 },
   closed: { share: 1 / 20, leastMs: 100, mostMs: 2_000 },
   opening: { share: 0, leastMs: 500, mostMs: 500 },
+  importing: { share: 1 / 10, leastMs: 500, mostMs: 5_000 },
   running: { share: 1 / 2, leastMs: 500, mostMs: 300_000 },
 }
 /**
@@ -135,7 +136,8 @@ export class PortWatch {
   }
 
   get #pace(): (typeof PACE)['waiting'] {
-    const isYoung = this.#options.clock.nowMs() - this.#sinceMs < SETUP_MS
+    const ageMs = this.#options.clock.nowMs() - this.#sinceMs
+    const isYoung = ageMs < SETUP_MS
     const mayHoldClients = this.#quickForMs > 0 && this.#task.heldPorts?.some((port) => !this.#ports?.includes(port))
     if ((this.isWaiting && isYoung) || mayHoldClients) return PACE.waiting
     // Until the first listener is known, an update would not wait for the ports of the new tasks.
@@ -143,7 +145,10 @@ export class PortWatch {
     const mayFailEarly = this.#task.failsOnPorts !== undefined && !passesCheck(this.#container)
     if (this.isWaiting || isSilent || mayFailEarly || this.#lacked.length > 0) return PACE.closed
     // An update that follows at once must know the quick ports.
-    return this.#isInTime && !this.#quick && this.#task.attachments.length > 0 ? PACE.opening : PACE.running
+    if (this.#isInTime && !this.#quick && this.#task.attachments.length > 0) return PACE.opening
+    // A migration may be waiting for the first port of a healthy database.
+    const mayBeAwaited = this.#ports?.length === 0 && this.#container.health === 'healthy' && ageMs < CLOSED_MAX_MS
+    return mayBeAwaited ? PACE.importing : PACE.running
   }
 
   #noteQuick(): void {

@@ -4,6 +4,7 @@
 import { hasFeature } from '../../../src/api/feature-levels.ts'
 import { taskHookLabel } from '../../../src/api/hooks/task-hooks.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
+import { CLOSED_MAX_MS } from '../../../src/api/tasks/listening.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
 import { updateSettings } from '../../../src/manager/tasks/service-settings.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
@@ -151,6 +152,7 @@ export class Client {
       const { task, machine, startMs, listenMs } = run
       this.#checkNotWithheld(run)
       const needed = neededBy(task.spec)
+      if (needed !== undefined) this.#checkNotTooEarly(run, needed)
       if (needed !== undefined && nowMs - startMs >= CONNECT_MS && this.answering(needed).length === 0)
         machine.engine.crash(task.id, 1)
       if (listenMs !== undefined || !this.#replacements.has(task.id)) continue
@@ -162,6 +164,19 @@ export class Client {
           `${sender.host} sends connections to ${task.serviceName}.${placeOf(task)} (${task.id})`,
         )
     }
+  }
+
+  #checkNotTooEarly({ task, startMs }: Run, needed: string): void {
+    const { RestartPolicy, ContainerSpec } = task.spec
+    if (RestartPolicy?.Condition !== 'none' || !ContainerSpec?.Env?.some((entry) => entry.includes(`://${needed}/`)))
+      return
+    const servers = this.running().filter((run) => run.task.serviceName === needed)
+    const isImporting = (run: Run): boolean => run.listenMs === undefined && startMs - run.startMs < CLOSED_MAX_MS / 2
+    if (servers.length > 0 && servers.every(isImporting))
+      throw new ClusterViolation(
+        'a task with one attempt starts only when its database listens',
+        `${task.serviceName} (${task.id}) runs, and ${needed} does not listen yet`,
+      )
   }
 
   #checkNotWithheld(run: Run): void {

@@ -6,9 +6,10 @@ import { DEPENDS_ON_LABEL } from '../../../src/api/stacks/depends-on.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { STACK } from '../checks/cluster-release-watch.ts'
 import type { Program } from '../cluster/cluster-programs.ts'
+import { STORE_NETWORK } from '../users/cluster-moves-out.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
-const [WEB, DB] = [`${STACK}_web`, `${STACK}_db`]
+const [WEB, DB, ONCE] = [`${STACK}_web`, `${STACK}_db`, `${STACK}_once`]
 const Healthcheck = { Test: ['CMD', 'true'] }
 
 export const FIRST_START_SCENARIOS = {
@@ -37,7 +38,12 @@ export const FIRST_START_SCENARIOS = {
     if (stage.hasNodeWithout('firstStartTimes')) return
     const web = member(stage, WEB, 'needy', { Env: [`NEEDS=${DB}`] })
     const Labels = { ...web.Labels, [DEPENDS_ON_LABEL]: `${DB}:healthy` }
-    await deploy(stage, [member(stage, DB, 'importing'), { ...web, Labels }])
+    const unrestarted = member(stage, ONCE, 'needy', { Env: [`NEEDS=${DB}`, `URL=postgres://${DB}/shop`] })
+    await deploy(stage, [
+      attached(member(stage, DB, 'importing')),
+      { ...web, Labels },
+      attached({ ...unrestarted, Labels }, { RestartPolicy: { Condition: 'none' } }),
+    ])
     const state = (): string | undefined => stage.view.releasesOf(STACK).at(-1)?.state
     await stage.cluster.until(() => state() !== 'running', 2 * TIMEOUT_MS, 'the release ends')
     await stage.expect('a first deployment waits for its database', 'it is live', 0, () => state() === 'live')
@@ -47,6 +53,10 @@ export const FIRST_START_SCENARIOS = {
 function member(stage: Stage, name: string, program: Program, more: TaskSpec['ContainerSpec'] = {}): ServiceSpec {
   const spec = stage.spec(name, program, 1, { ContainerSpec: { Healthcheck, ...more } })
   return { ...spec, Labels: { [STACK_LABEL]: STACK, 'io.swarmctl.first-start': '10m' } }
+}
+
+function attached(spec: ServiceSpec, more: TaskSpec = {}): ServiceSpec {
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ...more, Networks: [{ Target: STORE_NETWORK.Name }] } }
 }
 
 function deploy(

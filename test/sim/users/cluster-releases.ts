@@ -81,7 +81,9 @@ export class Pipelines {
       text: `stack deploy ${images.join(' ')} ${JSON.stringify(options)}`,
       perform: async (context) => {
         this.watch.asked(context.objectId, specs)
-        const lacksNetwork = this.#cluster.profile.movesOut && !context.view.byName('network', STORE_NETWORK.Name)
+        const isNamed = specs.some(({ TaskTemplate }) => TaskTemplate?.Networks?.[0]?.Target === STORE_NETWORK.Name)
+        const lacksNetwork =
+          (this.#cluster.profile.movesOut || isNamed) && !context.view.byName('network', STORE_NETWORK.Name)
         if (lacksNetwork) await createNetwork({ ...context, objectId: context.random.id() }, STORE_NETWORK)
         const sent = withConfig(context.view, request)
         this.objects.asked(context.objectId, sent)

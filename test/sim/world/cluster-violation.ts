@@ -43,6 +43,7 @@ export type ClusterProperty =
   | 'a task keeps its names and ports'
   | 'no rollback to a spec that cannot start'
   | 'no traffic before a replacement listens'
+  | 'a task with one attempt starts only when its database listens'
   | 'nothing is withheld while no other replica serves'
   | 'a version that never listens replaces no further replica'
   | 'a planned gap refuses no connection'

@@ -69,7 +69,7 @@ export function whyService(
   const update = updateAccount(view, service, tasks, nowMs)
   const job = jobAccount(view, service, nowMs)
   const waiting = tasks.filter(awaitsNode)
-  const placement = map && placementOf(view, waiting, map)
+  const placement = map && placementOf(view, waiting, map, nowMs)
   const toldByError = waiting.filter((task) => !replacesError(startWait(view, task, nowMs)))
   const because = [
     ...(service.problem ? [service.problem.message] : []),

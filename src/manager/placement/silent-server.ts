@@ -1,0 +1,95 @@
+// A database may pass its health check before it listens, as PostgreSQL does while it imports a dump. A client that is restarted gets
+// over that (releases/late-listener.ts). A migration has only its few attempts, and must not get more, so its start waits instead.
+// Workers, and databases on a Unix socket, never listen. So the wait needs a sign in the specs that the client connects over TCP.
+
+import { placedStartMs } from '../../api/convergence/slot-task.ts'
+import { isWithin, overlaps } from '../../api/mounts/bind-sources.ts'
+import type { Service } from '../../api/objects.ts'
+import type { AwaitedService } from '../../api/observe/task-wait.ts'
+import { restartSettings } from '../../api/services/restart-settings.ts'
+import { networkOwnerName } from '../../api/services/service-labels.ts'
+import type { ServiceSpec } from '../../api/spec.ts'
+import type { Dependency } from '../../api/stacks/depends-on.ts'
+import { CLOSED_MAX_MS } from '../../api/tasks/listening.ts'
+import { endOfWait } from '../loop/waits.ts'
+import type { StoreView } from '../store/types.ts'
+import { ownerOf } from '../tasks/pods.ts'
+import { serviceRole } from '../tasks/service-role.ts'
+import { isJob } from '../tasks/service-settings.ts'
+import { hasEnded, isRunning } from '../tasks/slots.ts'
+
+export interface SilentServer {
+  readonly awaited: AwaitedService
+  /** when the client starts anyway */
+  readonly untilMs: number
+}
+
+/** The scheme and the host of a URL. The bounds keep the search linear. */
+const URL_HOST = /(\w{1,32}):\/\/(?:[^\s/]{0,512}@)?([\w.-]+)/g
+/** With these options, PostgreSQL and MySQL open no port to other containers. */
+const WITHOUT_PORT =
+  /listen[_-]addresses=['"]?(localhost|127\.0\.0\.1)?['"]?(\s|$)|--skip[_-]networking(=(1|on|true))?(\s|$)|--bind[_-]address=(localhost|127\.)/i
+/** The official images read their first data here, so a mount at this place holds no socket. */
+const INIT_FOLDER = '/docker-entrypoint-initdb.d'
+
+/** The dependency, if it is healthy but has yet to open the port that the client needs; undefined if the client may start. */
+export function silentServer(
+  view: StoreView,
+  client: ServiceSpec,
+  { service: Name, condition, isOptional }: Dependency,
+  nowMs: number,
+): SilentServer | undefined {
+  const server = condition === 'healthy' && hasFewAttempts(client) ? view.byName('service', Name) : undefined
+  if (!server) return undefined
+  const tasks = view.tasksOfService(server.id)
+  const running = tasks.filter(isRunning)
+  if (running.length === 0 || running.some(({ status }) => status.listeningPorts?.length !== 0)) return undefined
+  // An import happens once. So a server that was silent until its end will stay so.
+  if (tasks.some((task) => hasEnded(task) && task.status.listeningPorts?.length === 0)) return undefined
+  const untilMs = Math.min(...running.map((task) => endOfWait(placedStartMs(task), CLOSED_MAX_MS, nowMs)))
+  if (untilMs <= nowMs || !connectsOverTcp(view, client, server)) return undefined
+  return { awaited: { Name, Until: 'healthy', IsSilent: true, ...(isOptional && { IsOptional: true }) }, untilMs }
+}
+
+function hasFewAttempts(spec: ServiceSpec): boolean {
+  const { condition, maxAttempts } = restartSettings(spec.TaskTemplate ?? {})
+  return condition === 'none' || maxAttempts > 0 || isJob(spec)
+}
+
+function connectsOverTcp(view: StoreView, client: ServiceSpec, { spec: server }: Service): boolean {
+  if (!areNeighbours(view, client, server)) return false
+  if (hasUrlOf(client, server)) return true
+  const isDatabase = serviceRole(view, server) !== undefined
+  return isDatabase && !mayShareSocket(client, server) && !wordsOf(server).some((word) => WITHOUT_PORT.test(word))
+}
+
+/** Containers in one network namespace may use its loopback address, which counts as no port. */
+function areNeighbours(view: StoreView, client: ServiceSpec, server: ServiceSpec): boolean {
+  const namespaceOf = ({ Name, Labels }: ServiceSpec): string | undefined => networkOwnerName(Labels) ?? Name
+  const networksOf = (spec: ServiceSpec): readonly string[] =>
+    ((ownerOf(view, spec.Labels)?.spec ?? spec).TaskTemplate?.Networks ?? []).flatMap(({ Target = 'none' }) =>
+      Target === 'host' || Target === 'none' ? [] : Target,
+    )
+  return namespaceOf(client) !== namespaceOf(server) && networksOf(client).some((id) => networksOf(server).includes(id))
+}
+
+function hasUrlOf(client: ServiceSpec, { Name, TaskTemplate }: ServiceSpec): boolean {
+  const names = [Name, ...(TaskTemplate?.Networks ?? []).flatMap(({ Aliases = [] }) => Aliases)]
+  return [...wordsOf(client), ...(client.TaskTemplate?.ContainerSpec?.Env ?? [])]
+    .flatMap((text) => [...text.matchAll(URL_HOST)])
+    .some(([, scheme, host]) => scheme !== 'udp' && names.includes(host))
+}
+
+/** Whether the client mounts a volume or folder in which the server could make its socket. */
+function mayShareSocket(client: ServiceSpec, server: ServiceSpec): boolean {
+  const sources = (client.TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Source }) => Source || [])
+  return (server.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
+    ({ Source, Target = '', ReadOnly }) =>
+      Source && !ReadOnly && !isWithin(Target, INIT_FOLDER) && sources.some((source) => overlaps(source, Source)),
+  )
+}
+
+function wordsOf({ TaskTemplate }: ServiceSpec): readonly string[] {
+  const { Command = [], Args = [] } = TaskTemplate?.ContainerSpec ?? {}
+  return [...Command, ...Args]
+}
