@@ -2,7 +2,7 @@
 
 import t, { type Test } from 'tap'
 import type { Task } from '../../src/api/objects.ts'
-import { variants } from '../support/soak.ts'
+import { soakTest, variants } from '../support/soak.ts'
 import { type Services, virtualProject } from './virtual-project.ts'
 
 const CHECK = 'healthcheck: {test: "true"}'
@@ -38,7 +38,7 @@ async function project(t: Test) {
     const ran = await served.swarmctl([...command, from, file, '--resolve-image=never'], { meanwhile })
     return { ...ran, seconds: (cluster.clock.nowMs() - startMs) / 1_000, starts: [...starts.values()] }
   }
-  return { deploy }
+  return { deploy, served, file, write, starts }
 }
 
 const CLIENTS: readonly (readonly [string, Services, (readonly string[])?])[] = [
@@ -83,9 +83,28 @@ t.test('a broken migration runs once, and fails with its own error', async (t) =
   t.strictSame(ran.starts, [true])
 })
 
-const SOCKET = 'volumes: ["data:/run/postgresql"]'
+soakTest('compose up -d starts a migration only when its database listens', async (t) => {
+  const { served, file, write, starts } = await project(t)
+  write({ db: `${IMPORTING}, ${DATABASE}`, migrate: ONCE })
+  const ran = await served.swarmctl(['compose', '-f', file, 'up', '-d', '--pull=never'])
+  await served.pass(80_000)
+  t.equal(ran.exitCode, 0, ran.stderr)
+  t.strictSame([...starts.values()], [true])
+})
+
+t.test('a deployment with service_started ends the wait', async (t) => {
+  const { deploy } = await project(t)
+  const db = `${SILENT}, ${DATABASE}`
+  t.strictSame((await deploy({ db, migrate: ONCE }, ['up', '--timeout=20s'])).starts, [])
+  const ran = await deploy({ db, migrate: ONCE.replace('healthy', 'started') })
+  t.ok(ran.exitCode === 0 && ran.seconds < 15, `after ${ran.seconds} s: ${ran.stderr}`)
+  t.strictSame(ran.starts, [false])
+})
+
+const SOCKET = 'volumes: ["data:/sockets"]'
 const UNAWAITED: readonly (readonly [string, string, string?])[] = [
   ['a database whose socket the client mounts', `${DATABASE}, ${SOCKET}`, SOCKET],
+  ['a database that hands its socket to others', `${DATABASE}, volumes: ["data:/var/run/postgresql"]`],
   ['a healthy worker', CHECK, 'environment: {ROLE: db, LOG: "udp://db:514", OTHER: "http://db2"}'],
   ['a database that is told to open no port', `command: [postgres, -c, "listen_addresses="], ${CHECK}`],
   ['a database without a network', `${DATABASE}, network_mode: none`],

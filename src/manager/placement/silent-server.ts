@@ -31,6 +31,7 @@ const WITHOUT_PORT =
   /listen[_-]addresses=['"]?(localhost|127\.0\.0\.1)?['"]?(\s|$)|--skip[_-]networking(=(1|on|true))?(\s|$)|--bind[_-]address=(localhost|127\.)/i
 /** The official images read their first data here, so a mount at this place holds no socket. */
 const INIT_FOLDER = '/docker-entrypoint-initdb.d'
+const SOCKET_FOLDER = /^(\/var)?\/run\/(postgresql|mysqld)\/?$/
 
 /** The dependency, if it is healthy but has yet to open the port that the client needs; undefined if the client may start. */
 export function silentServer(
@@ -80,12 +81,15 @@ function hasUrlOf(client: ServiceSpec, { Name, TaskTemplate }: ServiceSpec): boo
     .some(([, scheme, host]) => scheme !== 'udp' && names.includes(host))
 }
 
-/** Whether the client mounts a volume or folder in which the server could make its socket. */
+/** Whether the server hands out the usual folder of sockets, or the client mounts another one in which it could make its socket. */
 function mayShareSocket(client: ServiceSpec, server: ServiceSpec): boolean {
   const sources = (client.TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Source }) => Source || [])
   return (server.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
     ({ Source, Target = '', ReadOnly }) =>
-      Source && !ReadOnly && !isWithin(Target, INIT_FOLDER) && sources.some((source) => overlaps(source, Source)),
+      Source &&
+      !ReadOnly &&
+      !isWithin(Target, INIT_FOLDER) &&
+      (SOCKET_FOLDER.test(Target) || sources.some((source) => overlaps(source, Source))),
   )
 }
 
