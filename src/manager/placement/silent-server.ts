@@ -3,7 +3,7 @@
 // Workers, and databases on a Unix socket, never listen. So the wait needs a sign in the specs that the client connects over TCP.
 
 import { placedStartMs } from '../../api/convergence/slot-task.ts'
-import { isWithin, overlaps } from '../../api/mounts/bind-sources.ts'
+import { mayServeSocket } from '../../api/database/socket.ts'
 import type { Service } from '../../api/objects.ts'
 import type { AwaitedService } from '../../api/observe/task-wait.ts'
 import { restartSettings } from '../../api/services/restart-settings.ts'
@@ -26,12 +26,6 @@ export interface SilentServer {
 
 /** The scheme and the host of a URL. The bounds keep the search linear. */
 const URL_HOST = /(\w{1,32}):\/\/(?:[^\s/]{0,512}@)?([\w.-]+)/g
-/** With these options, PostgreSQL and MySQL open no port to other containers. */
-const WITHOUT_PORT =
-  /listen[_-]addresses=['"]?(localhost|127\.0\.0\.1)?['"]?(\s|$)|--skip[_-]networking(=(1|on|true))?(\s|$)|--bind[_-]address=(localhost|127\.)/i
-/** The official images read their first data here, so a mount at this place holds no socket. */
-const INIT_FOLDER = '/docker-entrypoint-initdb.d'
-const SOCKET_FOLDER = /^(\/var)?\/run\/(postgresql|mysqld)\/?$/
 
 /** The dependency, if it is healthy but has yet to open the port that the client needs; undefined if the client may start. */
 export function silentServer(
@@ -61,7 +55,9 @@ function connectsOverTcp(view: StoreView, client: ServiceSpec, { spec: server }:
   if (!areNeighbours(view, client, server)) return false
   if (hasUrlOf(client, server)) return true
   const isDatabase = serviceRole(view, server) !== undefined
-  return isDatabase && !mayShareSocket(client, server) && !wordsOf(server).some((word) => WITHOUT_PORT.test(word))
+  return (
+    isDatabase && !mayServeSocket(server.TaskTemplate?.ContainerSpec ?? {}, client.TaskTemplate?.ContainerSpec ?? {})
+  )
 }
 
 /** Containers in one network namespace may use its loopback address, which counts as no port. */
@@ -76,24 +72,8 @@ function areNeighbours(view: StoreView, client: ServiceSpec, server: ServiceSpec
 
 function hasUrlOf(client: ServiceSpec, { Name, TaskTemplate }: ServiceSpec): boolean {
   const names = [Name, ...(TaskTemplate?.Networks ?? []).flatMap(({ Aliases = [] }) => Aliases)]
-  return [...wordsOf(client), ...(client.TaskTemplate?.ContainerSpec?.Env ?? [])]
+  const { Command = [], Args = [], Env = [] } = client.TaskTemplate?.ContainerSpec ?? {}
+  return [...Command, ...Args, ...Env]
     .flatMap((text) => [...text.matchAll(URL_HOST)])
     .some(([, scheme, host]) => scheme !== 'udp' && names.includes(host))
-}
-
-/** Whether the server hands out the usual folder of sockets, or the client mounts another one in which it could make its socket. */
-function mayShareSocket(client: ServiceSpec, server: ServiceSpec): boolean {
-  const sources = (client.TaskTemplate?.ContainerSpec?.Mounts ?? []).flatMap(({ Source }) => Source || [])
-  return (server.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
-    ({ Source, Target = '', ReadOnly }) =>
-      Source &&
-      !ReadOnly &&
-      !isWithin(Target, INIT_FOLDER) &&
-      (SOCKET_FOLDER.test(Target) || sources.some((source) => overlaps(source, Source))),
-  )
-}
-
-function wordsOf({ TaskTemplate }: ServiceSpec): readonly string[] {
-  const { Command = [], Args = [] } = TaskTemplate?.ContainerSpec ?? {}
-  return [...Command, ...Args]
 }
