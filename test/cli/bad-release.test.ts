@@ -45,7 +45,8 @@ const CASES: readonly (readonly [string, boolean, string, Services?, (readonly s
   ['is rolled back by its failure action', true, 'deploy: {update_config: {failure_action: rollback}}', {}, []],
   ['starts first, in one of three replicas', true, 'deploy: {replicas: 3, update_config: {order: start-first}}'],
   ['only reads a volume', true, 'volumes: ["data:/data:ro"]'],
-  ['has other neighbours', true, '', { worker: 'image: ok' }],
+  ['has other neighbours', true, '', { worker: 'image: ok, volumes: ["data:/data"]' }],
+  ['depends on a service with a volume', false, 'depends_on: [store]', { store: 'image: ok, volumes: ["data:/data"]' }],
 ]
 
 for (const [what, failsEarly, keys, others = {}, flags = [ROLLBACK]] of [
@@ -59,6 +60,20 @@ for (const [what, failsEarly, keys, others = {}, flags = [ROLLBACK]] of [
     cluster.elect()
     t.strictSame((await starting()).failsOnPorts, failsEarly ? [80] : undefined)
   })
+
+t.test('ten minutes in a stack file are the user’s own time', async (t) => {
+  const { served, write, file } = await virtualProject(t)
+  for (const web of [GOOD, BAD]) {
+    write({ web: `${web}, deploy: {labels: {${LABEL}: 10m}, update_config: {failure_action: rollback}}` })
+    await served.swarmctl(['stack', 'deploy', '-c', file, '--resolve-image=never', `--detach=${web === BAD}`, 'shop'])
+  }
+  await served.pass(5_000)
+  const tasks = served.cluster.store.list('task').filter(isStarting)
+  t.strictSame(
+    tasks.map(({ failsOnPorts }) => failsOnPorts),
+    [undefined],
+  )
+})
 
 t.test('a task keeps its time if its predecessor listened nowhere, or there is no release to return to', async (t) => {
   for (const first of ['image: "ok:listens-0"', 'image: "crash-500:listens-80"']) {

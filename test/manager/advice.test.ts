@@ -29,6 +29,7 @@ const EXCUSED: Readonly<Record<string, number>> = {
   'daemon/api/cluster/swarm/swarm-routes.ts': 1,
   // the last parts of advice that is put together, as the next test does
   'api/volumes/retirement.ts': 1,
+  'daemon/lost-address-problems.ts': 1,
   'manager/control/volumes/volume-maintenance.ts': 1,
   'manager/membership/damage-advice.ts': 2,
   'manager/volumes/advice/choice-texts.ts': 2,

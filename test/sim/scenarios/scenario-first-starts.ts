@@ -52,7 +52,10 @@ export const FIRST_START_SCENARIOS = {
 
 function member(stage: Stage, name: string, program: Program, more: TaskSpec['ContainerSpec'] = {}): ServiceSpec {
   const spec = stage.spec(name, program, 1, { ContainerSpec: { Healthcheck, ...more } })
-  return { ...spec, Labels: { [STACK_LABEL]: STACK, 'io.swarmctl.first-start': '10m' } }
+  return {
+    ...spec,
+    Labels: { [STACK_LABEL]: STACK, 'io.swarmctl.first-start': '10m', 'io.swarmctl.image-volumes': 'keep' },
+  }
 }
 
 function attached(spec: ServiceSpec, more: TaskSpec = {}): ServiceSpec {
