@@ -101,7 +101,7 @@ t.test('--first-start also ends the wait for a task that has no check, and does 
   await up({ web: `${GOOD}, ${PORT}` })
   const startMs = cluster.clock.nowMs()
   const { stderr } = await up({ web: `image: "ok:listens-0", ${PORT}` }, ROLLBACK, '--first-start=20s')
-  t.match(stderr, /has until \S+ to listen\..*has returned to release 1/s)
+  t.match(stderr, /has at most until \S+ to listen\..*has returned to release 1/s)
   t.ok(cluster.clock.nowMs() - startMs < 60_000)
 })
 
@@ -153,7 +153,7 @@ t.test('a time that is invalid, or that the managers would ignore, changes nothi
 })
 
 t.test('the wait says until when and how to shorten it, and advises no rollback that was asked for', async (t) => {
-  const WAIT = /it has until \d{4}-\S+Z to pass its check\. To shorten this wait, .*--first-start/
+  const WAIT = /it has at most until \d{4}-\S+Z to pass its check\. To shorten this wait, .*--first-start/
   for (const [keys, flags, isAdvised] of [
     ['volumes: ["data:/data"]', [ROLLBACK], false],
     ['deploy: {update_config: {failure_action: rollback, order: start-first}}', [], false],

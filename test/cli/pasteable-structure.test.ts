@@ -42,6 +42,7 @@ const FOR_ELSEWHERE = {
   'cli/commands/cluster/setup/plan-setup.ts': 3,
   'cli/commands/old-managers.ts': 1,
   'cli/commands/swarm/ca.ts': 1,
+  'cli/commands/swarm/forced-notes.ts': 1,
   'cli/commands/up/left-data.ts': 1,
   'cli/docker/connection-error.ts': 1,
   'cli/ui/connection.ts': 1,

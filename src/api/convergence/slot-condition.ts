@@ -52,7 +52,7 @@ export interface SlotObservation<T extends SlotTask> {
 const MISDATED_MS = 600_000
 const MISSING_COMMAND_HINT = 'Its health check calls a program that the image lacks: install it, or change the check.'
 const START_PERIOD_HINT =
-  'Its health check ran out of retries before it passed once. If the program only starts slowly, raise start_period (--health-start-period).'
+  'Its health check did not pass in time. If the program only starts slowly, raise start_period (--health-start-period), or --first-start of `up`.'
 
 /** Derives the condition of one slot from its tasks, which may be in any order. `tasks` must not be empty. */
 export function slotCondition<T extends SlotTask>(

@@ -124,7 +124,8 @@ scenario('the only manager follows its link to another name, or names a command 
   await n1.startSwarmd()
   const remedy = 'swarm init --force-new-cluster --advertise-addr ADDRESS:2377'
   await net.until('n1 names the remedy', async () => (await n1.swarmctl(['status'])).stdout.includes(remedy))
-  await net.swarmctl(remedy.replace('ADDRESS', lan(62)))
+  const { stderr } = await n1.swarmctl(remedy.replace('ADDRESS', lan(62)).split(' '))
+  t.equal(stderr.trim(), `Run "swarmctl swarm rejoin ${lan(62)}:2377" on each worker.`)
   await isFoundAt(`${lan(62)}:2377`)
   t.same(await net.containerIds(), containers, 'no container is replaced')
 })

@@ -13,7 +13,7 @@ export function startTimeText({ service: { Spec, UpdateWaitsUntil }, tasks }: Se
   if (!until) return undefined
   const [goal, { label }] = ofCheck ? ['pass its check', SERVICE.firstStart] : ['listen', SERVICE.progressDeadline]
   const takesFlag = hasTimeOfUp(Spec) && (ofCheck || progressDeadlineMs(Spec.Labels) === undefined)
-  const remedy = takesFlag ? 'run the same `up` with --first-start and a time' : `give it a shorter ${label}`
+  const remedy = takesFlag ? 'run the same `up` with a shorter --first-start' : `give it a shorter ${label}`
   const time = printable(until).replace(/\.\d+Z$/, 'Z')
-  return `${Spec.Name} may be starting or migrating data, so it has until ${time} to ${goal}. To shorten this wait, ${remedy}.`
+  return `${Spec.Name} may be starting or migrating data, so it has at most until ${time} to ${goal}. To shorten this wait, ${remedy}.`
 }

@@ -41,6 +41,7 @@ import {
   specFlags,
   updateSwarm,
 } from './flags.ts'
+import { noteForcedCluster, onlyManagerAddress } from './forced-notes.ts'
 import { importCommand } from './import/command.ts'
 import { awaitProxyImage, hasUnfinishedProxyUpdate } from './proxy-image.ts'
 import { warnOfUnresumed } from './unresumed-warning.ts'
@@ -105,6 +106,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
   if (from !== undefined && !body.ForceNewCluster) throw new CliError('--from-snapshot requires --force-new-cluster')
   const query = { fromSnapshot: from === undefined ? undefined : String(from) }
   const client = await context.client()
+  const before = body.ForceNewCluster && from === undefined ? await onlyManagerAddress(context, client) : undefined
   const nodeId = await client.json<string>('POST', '/swarm/init', { body, query }).catch((error: unknown) => {
     if (
       error instanceof CliError &&
@@ -118,10 +120,7 @@ async function init(context: Context, flags: Flags): Promise<void> {
   warnOfCleanUp(context, {}, body.Spec)
   await warnOfUnresumed(context, flags)
   context.stdout.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`)
-  if (body.ForceNewCluster) {
-    context.stderr.write(`${OLD_MANAGERS}\n\n`)
-    await warnOfRestoredUsers(context, client)
-  }
+  if (body.ForceNewCluster) await noteForcedCluster(context, client, before)
   await printJoinCommands(context, client, nodeId, ['worker'])
   context.stdout.write(
     context.pasteable(
