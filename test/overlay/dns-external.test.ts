@@ -115,6 +115,17 @@ t.test('the host name of its containers leads outside too, unless something insi
   t.same(await data('postgres'), ['10.0.1.77'], 'a container')
   world.change([withHostname('pg'), service('other', 'front', { aliases: ['pg'], virtualIps: ['10.0.1.8'] })])
   t.same(await data('pg'), ['10.0.1.8'], 'a service')
+  world.locals.push(attachment('closed', 'web', '10.0.2.200'))
+  for (const [outer, inner] of [
+    ['front', 'closed'],
+    ['closed', 'front'],
+  ] as const) {
+    world.change([
+      service('out', outer, { external: HOST, hostname: inner }),
+      service(`in-${inner}`, inner, { aliases: [inner], virtualIps: ['10.0.2.8'] }),
+    ])
+    t.same(await data(inner), ['10.0.2.8'], `a service on the other network, ${inner}`)
+  }
   world.change([withHostname(HOST)])
   t.same(await data(HOST), ['192.0.2.1'], 'the name of the host itself makes no loop')
   world.change([withHostname('old')])

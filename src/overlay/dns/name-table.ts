@@ -166,7 +166,7 @@ export class NameTable {
         best = better(best, findIn(zone, name.slice(0, -zone.suffix.length), serviceId))
       }
     }
-    return best
+    return best.kind === 'unknown' ? findExternalHost(zones, name) : best
   }
 
   /**
@@ -355,11 +355,17 @@ function externalAmong(services: readonly ServiceNode[]): Found | undefined {
 
 function findIn(zone: Zone, name: string, askerId: string): Found {
   const found = findAmong((each) => zone.services.get(each), name, askerId)
-  if (leadsSomewhere(found)) return found
-  const hosts = zone.hosts.get(name)
-  if (hosts) return member([...hosts])
-  const externals = found.kind === 'unknown' && zone.externalHosts.get(name)
-  return (externals && externalAmong([...externals])) || found
+  const hosts = leadsSomewhere(found) ? undefined : zone.hosts.get(name)
+  return hosts ? member([...hosts]) : found
+}
+
+/** The host name of an external service counts last, so that it takes no client from anything inside the cluster. */
+function findExternalHost(zones: readonly Zone[], name: string): Found {
+  const services = zones.flatMap(({ externalHosts, suffix }) => {
+    const short = suffix !== '' && name.endsWith(suffix) ? name.slice(0, -suffix.length) : name
+    return [...(externalHosts.get(name) ?? externalHosts.get(short) ?? [])]
+  })
+  return externalAmong(services) ?? UNKNOWN
 }
 
 /** Finds a stack's service by its short name, which is its name in the Compose file. */
