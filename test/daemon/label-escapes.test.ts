@@ -6,6 +6,7 @@ import t from 'tap'
 import { fixedPart, SETTINGS } from '../../src/api/settings/table.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { serveSwarm } from '../support/served-api.ts'
+import { quickOrFull } from '../support/soak.ts'
 
 const FORGERY = '\u001b[31m\nforged'
 const TRAEFIK = {
@@ -14,7 +15,7 @@ const TRAEFIK = {
   'traefik.http.services.a.loadbalancer.server.port': '80',
 }
 /** `*` stands for the forgery. */
-const NAMES: readonly string[] = [
+const ALL_NAMES: readonly string[] = [
   ...SETTINGS.filter(({ pattern }) => pattern).map((setting) => `${fixedPart(setting)}*`),
   ...['*', 'io.swarmctl.*', 'io.swarmctl.http.*', 'io.swarmctl.container.*', 'io.swarmctl.copies*', '* *'],
   ...['io.swarmclt.publish.*', 'io.swarmctl.docker-socket*', 'swarm.cronjob.*', 'com.docker.*', 'traefik.*'],
@@ -22,6 +23,7 @@ const NAMES: readonly string[] = [
   ...['traefic.http.routers.*.rule', 'traefik.http.x.*.middlewares', 'traefik.http.middlewares.*.nonsense'],
   'traefik.http.services.*.loadbalancer.server.port',
 ]
+const NAMES = quickOrFull(['io.swarmctl.*', 'traefik.*'], ALL_NAMES)
 
 const { folder, socket, cluster } = await serveSwarm(t)
 const file = join(folder, 'shop', 'compose.yaml')
