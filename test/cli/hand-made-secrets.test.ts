@@ -11,7 +11,12 @@ import { quick, servedProject } from './served-project.ts'
 const HTTP = 'io.swarmctl.http'
 const SAMPLE = ANN.replace('ann', 'sample')
 const KEPT = { exitCode: 0, said: /the route keeps the \w+ \w*staff, which was created by hand/ }
+const GIVEN = { exitCode: 0, said: /the route gets the \w+ \w*staff, which was created by hand/ }
 const BASIC = { [`${HTTP}.basic-auth`]: 'staff' }
+const SWITCHED = {
+  labels: { [`${HTTP}.basic-auth`]: 'staff-file' },
+  object: { file: './staff', name: 'shop_staff-file' },
+}
 
 interface Shape {
   readonly labels?: object
@@ -42,12 +47,13 @@ for (const made of ['staff', 'shop_staff', `-l ${STACK_LABEL}=shop shop_staff`])
     const { run, up, read, declare, write } = await shop(t)
     await run(`secret create ${made} -`, ANN)
     const plan = await up('--dry-run')
-    t.match(plan, KEPT)
+    t.match(plan, GIVEN)
     t.notMatch(plan.said, /^[+~] secret \S+ +contents|^\+ secret/m)
+    t.match([await up(), read()], [GIVEN, ANN])
     for (const flags of ['', '--prune', 'web']) t.match([await up(flags), read()], [KEPT, ANN])
     await run('down -f FILE')
     const again = await up()
-    t.match([again, read()], [KEPT, ANN], 'after down')
+    t.match([again, read()], [GIVEN, ANN], 'after down')
     const [, name, label] = /give it "name: (\S+)", and put (\S+) into the route's label/.exec(again.said)!
     declare({ labels: { [`${HTTP}.basic-auth`]: label }, object: { file: './staff', name } })
     t.same([(await up()).said.includes('by hand'), read()], [false, SAMPLE])
@@ -71,7 +77,7 @@ t.test('up keeps whatever else a route reads', async (t) => {
     await run(`${kind} create staff -`, own)
     write('staff', file)
     declare({ kind, labels: { ...more, [`${HTTP}.${option}`]: 'staff' } })
-    t.match(await up(), KEPT, option)
+    t.match(await up(), GIVEN, option)
     t.equal(read(), own)
   }
 })
@@ -107,15 +113,72 @@ t.test('a deployer, who does not see the secret, keeps it too', async (t) => {
 
 for (const name of ['staff', 'shop_staff'])
   t.test(`up warns if the file has replaced ${name} already, and names the way back`, async (t) => {
-    const { run, up, read, write } = await shop(t)
+    const { run, up, read, write, declare, store } = await shop(t)
     await run(`secret create ${name} -`, ANN)
     await run('stack deploy -q --resolve-image never -c FILE shop')
     write('staff', `${SAMPLE}\n`)
     t.match(await up(), {
       exitCode: 0,
-      said: new RegExp(`WARNING: .* not ${name}, which was created by hand. .* down`),
+      said: new RegExp(`WARNING: .* not ${name}, which was created by hand. .* without downtime`),
     })
     t.equal(read(), `${SAMPLE}\n`, 'a user who has left the file loses access')
-    await run('down -f FILE')
-    t.match([await up(), read()], [KEPT, ANN])
+    const { id } = store.byName('service', 'shop_web')!
+    declare(SWITCHED)
+    t.notMatch(await up(), { said: /by hand/ })
+    const later = store
+      .list('secret')
+      .flatMap(({ spec: { Name = '' } }) => (/^shop_staff(\.\d)?$/.test(Name) && Name !== name ? Name : []))
+    t.match(await run(`secret rm ${later.join(' ')}`), { exitCode: 0 })
+    declare()
+    t.match([await up(), read(), store.byName('service', 'shop_web')?.id], [GIVEN, ANN, id])
   })
+
+for (const use of [`-l ${HTTP}=wiki.test -l ${HTTP}.basic-auth=staff`, '--secret staff']) {
+  const wiki = `service create -d --no-resolve-image --name wiki ${use} ok`
+
+  t.test(`up does not guess if a service outside the stack has ${use}`, async (t) => {
+    const { run, up, read, declare, store } = await shop(t)
+    await run('secret create staff -', ANN)
+    await run(wiki)
+    const networks = store.count('network')
+    const edits = /which service wiki uses.*"name: shop_staff-file".*"staff: {external: true, name: staff}"/
+    for (const flags of ['', '--dry-run', 'web']) t.match(await up(flags), { exitCode: 1, said: edits })
+    t.same(
+      [store.byName('service', 'shop_web'), store.count('secret'), store.count('network')],
+      [undefined, 1, networks],
+    )
+    declare({ others: { app: quick({ secrets: ['staff'] }) } })
+    t.match(await up('app'), { exitCode: 0 })
+    t.match(await up(), { exitCode: 1, said: edits }, 'a service without the route decides nothing')
+    declare(SWITCHED)
+    t.match([await up(), read()], [{ exitCode: 0 }, SAMPLE])
+    declare({ object: { external: true, name: 'staff' } })
+    t.match([await up(), read()], [{ exitCode: 0 }, ANN])
+    declare()
+    t.match([await up(), read()], [KEPT, ANN], 'a route that reads it keeps it')
+  })
+
+  t.test(`the project's secret has not replaced one for a service with ${use}`, async (t) => {
+    const { run, up, read } = await shop(t)
+    await run('secret create staff -', ANN)
+    await run(wiki)
+    await run('stack deploy -q --resolve-image never -c FILE shop')
+    const { exitCode, said } = await up()
+    t.same([exitCode, said.includes('by hand'), read()], [0, false, SAMPLE])
+  })
+}
+
+t.test("a secret with the stack's prefix is the route's, whoever else uses it", async (t) => {
+  const { run, up, read } = await shop(t)
+  await run('secret create shop_staff -', ANN)
+  await run('service create -d --no-resolve-image --name wiki --secret shop_staff ok')
+  t.match([await up(), read()], [GIVEN, ANN])
+})
+
+t.test("the project's secret has not replaced a younger one", async (t) => {
+  const { run, up, read, write } = await shop(t)
+  await up()
+  await run('secret create staff -', ANN)
+  write('staff', `${SAMPLE}\n`)
+  for (const _ of [1, 2]) t.same([(await up()).said.includes('by hand'), read()], [false, `${SAMPLE}\n`])
+})

@@ -1,25 +1,19 @@
 // A checkout often has a sample in place of the real users or certificate. So `up` keeps a secret or config that a route reads and that
 // somebody has created by hand, even if the project declares a file for it.
 
-import { labelRoutes } from '../../../api/http/route-labels.ts'
-import { kindOf, meantNames, namesInLabels, type PayloadKind, usesOf } from '../../../api/http/route-uses.ts'
-import type { SecretJson } from '../../../api/responses/docker-json.ts'
-import type { Labels, ServiceSpec } from '../../../api/spec.ts'
-import { BY_HAND_LABEL, STACK_LABEL, VERSION_OF_LABEL } from '../../../api/stacks/stack-plan.ts'
-import { parseTime } from '../../../lib/time/clock.ts'
+import type { PayloadKind } from '../../../api/http/route-uses.ts'
 import type { ComposeModel, FileObjectModel } from '../../compose/model.ts'
-import { scopedName, stackLabels } from '../../compose/names.ts'
+import { scopedName } from '../../compose/names.ts'
 import { place } from '../../compose/node.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { allSpecs } from './deployed-project.ts'
 import { serviceReferences } from './project-defaults.ts'
+import { type Reading, type RouteSite, routeReadings } from './route-readings.ts'
 
-export interface HandMadeSite {
-  readonly stack: string
-  readonly selected: readonly string[]
-  readonly current: readonly ServiceSpec[]
-  readonly isAdmin: boolean
+export interface HandMadeSite extends RouteSite {
+  /** false if the plan gives no service a route, as that of a one-off command */
+  readonly deploysRoutes: boolean
 }
 
 export interface KeepingModel {
@@ -28,16 +22,7 @@ export interface KeepingModel {
   readonly notes: readonly string[]
 }
 
-/** What the name in a route's label stands for now. */
-interface Reading {
-  /** the names under which a new object would replace the one that the route reads */
-  readonly exposed: readonly string[]
-  /** the object that the route reads, if it was created by hand */
-  readonly handMade: string | undefined
-  /** an object of the project that the route reads, and one created by hand that it would read otherwise */
-  readonly hiding: { readonly front: string; readonly behind: string } | undefined
-}
-
+/** @throws {CliError} if a new route's name could mean the project's file as well as the object of a service outside the stack */
 export async function keepingHandMade(
   client: ApiClient,
   model: ComposeModel,
@@ -62,24 +47,23 @@ async function keeping(
   const nameOf = (key: string, { name }: FileObjectModel): string => name || scopedName(stack, key)
   const declared = [...given].filter(([, { external }]) => !external)
   const names = declared.map(([key, object]) => nameOf(key, object))
-  const readings = await readingsOf(client, kind, model, names, site)
+  const readings = await routeReadings(client, kind, model, names, site)
   const mounted = new Set(serviceReferences(model, kind).map(({ source }) => source))
-  const toFile = (key: string): string =>
-    `give it "name: ${scopedName(stack, fileKey(key))}", and put ${fileKey(key)} into the route's label`
   const objects = new Map(given)
   const notes = new Set<string>()
-  for (const { hiding } of readings) {
-    if (!hiding) continue
-    const [key] = declared[names.indexOf(hiding.front)] ?? []
-    notes.add(
-      `WARNING: a route reads the ${kind} ${hiding.front} from the project's files, not ${hiding.behind}, which was created by hand. To return to that one, run "${PROGRAM} down" and then "${PROGRAM} up"${key === undefined ? '' : `. To stay with the project's ${kind} ${key}, ${toFile(key)}`}`,
-    )
-  }
+  for (const { hiding } of readings)
+    if (hiding) notes.add(hidingWarning(kind, stack, hiding, declared[names.indexOf(hiding.front)]?.[0]))
   for (const [key, object] of declared) {
-    const name = readings.find(({ exposed, handMade }) => handMade && exposed.includes(nameOf(key, object)))?.handMade
-    if (name === undefined) continue
+    const found = readings.flatMap(({ exposed, handMade }) => (exposed.includes(nameOf(key, object)) && handMade) || [])
+    const handMade = found.find(({ rival }) => rival !== undefined) ?? found[0]
+    if (!handMade) continue
+    const { name, isRead, rival } = handMade
+    if (rival !== undefined && site.deploysRoutes)
+      throw new CliError(
+        `${place(object.at)}: the route could mean the project's ${kind} ${key}, or the ${kind} ${name}, which was created by hand and which service ${rival} uses. For the project's, ${toFile(stack, key)}. For the other, replace its definition by "${key}: {external: true, name: ${name}}". Nothing was changed.`,
+      )
     notes.add(
-      `${place(object.at)}: the route keeps the ${kind} ${name}, which was created by hand. To switch to the project's ${kind} ${key}, ${toFile(key)}`,
+      `${place(object.at)}: the route ${isRead ? 'keeps' : 'gets'} the ${kind} ${name}, which was created by hand. To switch to the project's ${kind} ${key}, ${toFile(stack, key)}`,
     )
     // Containers get the file, as under Compose, by a name that no route means.
     if (mounted.has(key)) objects.set(key, { ...object, name: scopedName(stack, fileKey(key)) })
@@ -90,57 +74,25 @@ async function keeping(
   return { objects, notes: [...notes] }
 }
 
+/** @param key undefined if the project no longer has the contents */
+function hidingWarning(
+  kind: PayloadKind,
+  stack: string,
+  { front, behind }: NonNullable<Reading['hiding']>,
+  key: string | undefined,
+): string {
+  const warning = `WARNING: a route reads the ${kind} ${front} from the project's files, not ${behind}, which was created by hand.`
+  const remove = `remove ${front === behind ? 'the later versions' : `${front} and its versions`} (${front}.2, ...) with "${PROGRAM} ${kind} rm"`
+  if (key !== undefined)
+    return `${warning} To stay with the project's ${kind} ${key}, ${toFile(stack, key)}. To return to ${behind} without downtime, deploy that edit, ${remove}, and deploy again without the edit`
+  // The cluster does not remove the last version of a name that a route reads.
+  return `${warning} To return to ${behind}, ${front === behind ? remove : `run "${PROGRAM} down" and then "${PROGRAM} up"`}`
+}
+
+function toFile(stack: string, key: string): string {
+  return `give it "name: ${scopedName(stack, fileKey(key))}", and put ${fileKey(key)} into the route's label`
+}
+
 function fileKey(key: string): string {
   return `${key}-file`
-}
-
-/**
- * The readings of the routes that exist after the deployment.
- * @param declared the names of the objects whose contents the project has
- */
-async function readingsOf(
-  client: ApiClient,
-  kind: PayloadKind,
-  { services }: ComposeModel,
-  declared: readonly string[],
-  { stack, selected, current, isAdmin }: HandMadeSite,
-): Promise<readonly Reading[]> {
-  const ofFiles = [...services.values()].map(({ deploy }) => stackLabels(stack, deploy?.labels))
-  const written = (labels: Labels): readonly string[] => namesInLabels('', labels, kind)
-  if (declared.length === 0 && ofFiles.flatMap(written).length === 0) return []
-  const stored = await client.json<readonly SecretJson[]>('GET', `/${kind}s`)
-  const mayBeShared = declared.some((name) => versionsOf(stored, name).some(isHandMade))
-  const replaced = new Set(selected.map((key) => scopedName(stack, key)))
-  const staying = (mayBeShared ? await allSpecs(client) : current).filter(({ Name = '' }) => !replaced.has(Name))
-  // A deployer sees no object outside the stack. But the cluster accepts no route without its object, so a deployed one proves it.
-  const uses = (isAdmin ? [] : current).flatMap(({ Labels }) => labelRoutes(Labels).routes.flatMap(usesOf))
-  const unseen = uses.flatMap((use) => (kindOf(use) === kind ? use.name : []))
-  return [...ofFiles, ...staying.map(({ Labels = {} }) => Labels)].flatMap((labels) =>
-    written(labels).map((name): Reading => {
-      const meant = meantNames(labels[STACK_LABEL], name)
-      const [read, ...others] = meant.flatMap((one) => versionsOf(stored, one))
-      if (!read) return { exposed: meant, handMade: unseen.includes(name) ? name : undefined, hiding: undefined }
-      const front = baseName(read)
-      const exposed = meant.slice(0, meant.findIndex((one) => versionsOf(stored, one).length > 0) + 1)
-      if (isHandMade(read)) return { exposed, handMade: read.Spec.Name, hiding: undefined }
-      const behind = others.find(({ Spec }) => Spec.Labels?.[STACK_LABEL] === undefined)?.Spec.Name
-      const isOfProject = read.Spec.Labels?.[STACK_LABEL] === stack
-      return { exposed, handMade: undefined, hiding: behind && isOfProject ? { front, behind } : undefined }
-    }),
-  )
-}
-
-/** Newest first, as routes choose them. */
-function versionsOf(stored: readonly SecretJson[], name: string): readonly SecretJson[] {
-  return stored
-    .filter((one) => one.Spec.Name === name || baseName(one) === name)
-    .sort((a, b) => parseTime(b.CreatedAt ?? '') - parseTime(a.CreatedAt ?? ''))
-}
-
-function baseName({ Spec }: SecretJson): string {
-  return Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name ?? ''
-}
-
-function isHandMade({ Spec: { Labels = {} } }: SecretJson): boolean {
-  return Labels[STACK_LABEL] === undefined || Labels[BY_HAND_LABEL] !== undefined
 }

@@ -158,13 +158,15 @@ export async function planProject(
     exists: (image) => imageExists(context, image, role === undefined),
   })
   const { model: readable, unread } = withReadableRouteFiles(stack, builds.model, selected)
+  const deploysRoutes = !choice.isForEdits && !choice.isOneOff
   const { model, notes } = await keepingHandMade(client, readable, {
     stack,
     selected,
     current,
     isAdmin: role === undefined,
+    deploysRoutes,
   })
-  if (!choice.isForEdits && !choice.isOneOff) for (const text of notes) context.stderr.write(`${text}\n`)
+  if (deploysRoutes) for (const text of notes) context.stderr.write(`${text}\n`)
   const exposed = exposedBy(stack, model)
   const containerNames = containerNamesIn(stack, model)
   const isWhole = selected.length === model.services.size
