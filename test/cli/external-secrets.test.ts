@@ -2,6 +2,7 @@
 
 import t, { type Test } from 'tap'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import { authorizeWanted } from '../../src/manager/rbac/authorize-change.ts'
 import { ask } from '../support/api-client.ts'
 import { quick, servedProject } from './served-project.ts'
 
@@ -89,4 +90,20 @@ t.test('a saved plan marks them too', async (t) => {
   t.match(await run(`stack deploy -q --plan ${served.folder}/plan`), OK)
   await run('stack rm shop')
   t.same(names(), BOTH)
+})
+
+t.test('a deployer may call a secret with a driver external, but not change it otherwise', async (t) => {
+  const { compose, run, upAsCi, store } = await servedProject(t)
+  await run(`secret create -l ${STACK_LABEL}=shop --driver vault shop_vault`)
+  compose({ services: { web: quick() }, secrets: { shop_vault: { external: true } } })
+  t.match(await upAsCi(), OK)
+  const stored = store.byName('secret', 'shop_vault')!
+  const asker = {
+    caller: { identity: { kind: 'machine', name: 'local' }, from: 'swarmd.sock', node: 'n1' },
+    rights: { role: 'deployer', stacks: ['shop'] },
+  } as const
+  const spec = { ...stored.spec, Labels: { ...stored.spec.Labels, other: 'label' } }
+  t.throws(() => authorizeWanted(store, asker, { kind: 'secret', spec }, stored), /rule secret-driver/)
+  t.match(await run('--as ci down -p shop'), OK)
+  t.ok(store.byName('secret', 'shop_vault'))
 })

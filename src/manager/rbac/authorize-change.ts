@@ -10,7 +10,7 @@ import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { DEPLOYMENT, type Deployed, updateOf } from '../../api/revisions/update-of.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { OUTLIVES_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
@@ -102,7 +102,7 @@ export function authorizeWanted(
     throw forbidden(wanted, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
   const update = stored?.kind === 'service' && wanted.kind === 'service' ? updateOf(stored, wanted) : DEPLOYMENT
   requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields, !stored)
-  if (update.kind === 'scale or restart') return
+  if (update.kind === 'scale or restart' || (stored && changesOnlyMark(stored, wanted))) return
 
   const scope = { ...scopeOf(view, stack ?? ''), planned }
   const violations = violationsOf(wanted, scope)
@@ -123,6 +123,15 @@ export function authorizeWanted(
   if (stored?.kind === 'service') requireDriversKept(stored, wanted.spec)
   if (!stored && view.byName(wanted.kind, wanted.spec.Name ?? ''))
     throw new CodedError('CONFLICT', `${wanted.kind} ${wanted.spec.Name}: the name is in use outside its stack`)
+}
+
+/** Whether a secret or config only gains or loses the label of an external one. That gives no access to it, so no rule locks it. */
+function changesOnlyMark(stored: StackObject, wanted: Wanted): boolean {
+  const unmarked = ({ spec }: StackObject | Wanted): unknown => ({
+    ...spec,
+    Labels: { ...spec.Labels, [OUTLIVES_LABEL]: '' },
+  })
+  return (stored.kind === 'secret' || stored.kind === 'config') && isDeepStrictEqual(unmarked(stored), unmarked(wanted))
 }
 
 /** The service whose settings the job of a one-off command copies; undefined for any other object. */
