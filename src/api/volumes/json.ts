@@ -11,6 +11,8 @@ export interface VolumeJson {
   /** the node's id, if `Node` does not select it in a command because another node has the same host name */
   readonly NodeReference?: string
   readonly Labels: Labels
+  /** the stack that an admin has given the volume to by deploying it, if its name and labels do not show that */
+  readonly Owner?: string
   readonly State:
     | 'in use'
     | 'idle'

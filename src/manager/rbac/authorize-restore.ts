@@ -3,13 +3,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Volume } from '../../api/objects.ts'
 import { type Rights, sees } from '../../api/rbac/rights.ts'
-import type { MountSpec } from '../../api/spec.ts'
-import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 import { NO_EXCEPTIONS } from './exceptions.ts'
-import { volumeViolations } from './rules/mount-rules.ts'
+import { writerViolation } from './rules/mount-rules.ts'
 import { OUTSIDE_STACKS, stackIn, whyNotOwned } from './rules/stack-names.ts'
 import { forbidden, scopeOf } from './rules/violation.ts'
+import { claimsOn, isClaimOf } from './rules/volume-owner.ts'
+
+const NOT_ALONE = 'is no plain volume of its stack alone'
 
 /** @param stored undefined for a new record */
 export function changesOnlyRestore(next: Volume, stored: Volume | undefined): boolean {
@@ -33,19 +34,18 @@ export function changesOnlyRestore(next: Volume, stored: Volume | undefined): bo
  * @throws {CodedError} FORBIDDEN
  */
 export function authorizeRestore(view: StoreView, rights: Rights, volume: Volume, isNew: boolean): string {
-  const { spec, slots, guest } = volume
-  const stack = stackIn(spec) ?? volume.owner ?? ((slots[0] ?? guest)?.stack || undefined)
+  const { spec } = volume
+  const claims = claimsOn(volume)
+  const stack = stackIn(spec) ?? volume.owner ?? (claims[0]?.stack || undefined)
   if (stack === undefined) throw forbidden(volume, OUTSIDE_STACKS)
   if (!sees(rights, stack)) throw forbidden(volume, { rule: 'stack', does: 'belongs to none of your stacks' })
-  // An exception lets the stack mount a volume, but not replace the data of those who share it.
+  // An exception lets a stack share a volume. It lets neither that stack nor the volume's own replace the data of the other.
+  if (!claims.every((claim) => isClaimOf(stack, claim)))
+    throw forbidden(volume, { rule: 'foreign-volume', does: NOT_ALONE })
   const scope = { ...scopeOf(view, stack), exceptions: NO_EXCEPTIONS }
-  const mount: MountSpec = { Type: 'volume', Source: spec.Name, VolumeOptions: { Labels: { [STACK_LABEL]: stack } } }
-  const [violation] = volumeViolations({ TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }, scope)
+  const violation = writerViolation(spec.Name, scope)
   // An admin may have given the stack a volume with any name. A deployer creates none under such a name.
   if (!violation || (violation.rule === 'name' && !isNew)) return stack
-  const does =
-    violation.rule === 'name'
-      ? `has a name that ${whyNotOwned(scope, spec.Name)}`
-      : 'is no plain volume of its stack alone'
+  const does = violation.rule === 'name' ? `has a name that ${whyNotOwned(scope, spec.Name)}` : NOT_ALONE
   throw forbidden(volume, { rule: violation.rule, does })
 }

@@ -17,7 +17,7 @@ import type {
   Volume,
 } from '../../api/objects.ts'
 import { withoutOutput } from '../../api/observe/task-cause.ts'
-import { may, type Rights } from '../../api/rbac/rights.ts'
+import { may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { CLUSTER_SCHEDULES } from '../../api/settings/schedules.ts'
 import type { Annotations } from '../../api/spec.ts'
@@ -219,7 +219,8 @@ function certificate(stored: Certificate): Certificate {
 function volume(stored: Volume, rights: Rights): Volume {
   const { spec, problem } = stored
   const message = withoutValues(problem?.message ?? '', {}, rights)
-  return { ...stored, spec: withShownLabels(spec), problem: problem && { ...problem, message } }
+  const hidden = stored.owner !== undefined && !sees(rights, stored.owner) && { owner: undefined }
+  return { ...stored, ...hidden, spec: withShownLabels(spec), problem: problem && { ...problem, message } }
 }
 
 function withShownLabels<T extends Annotations>(spec: T): T {

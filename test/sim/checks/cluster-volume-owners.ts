@@ -1,4 +1,4 @@
-// Checks that only an admin gives a stack a volume whose name is not the stack's: by deploying it with that stack, or by an exception.
+// Checks that only an admin gives a stack a volume whose name is not the stack's: by deploying it for writing, or by an exception.
 
 import type { Service, Stack } from '../../../src/api/objects.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
@@ -10,7 +10,7 @@ export const UNPREFIXED_VOLUMES = ['pg', 'files', 'mail']
 
 export class VolumeOwnerWatch {
   readonly #cluster: SimulatedCluster
-  /** `stack/volume` for each volume that an admin has ever declared in a stack */
+  /** `stack/volume` for each volume that an admin has ever declared in a stack, and mounted for writing */
   readonly #given = new Set<string>()
 
   constructor(cluster: SimulatedCluster) {
@@ -25,11 +25,15 @@ export class VolumeOwnerWatch {
     }
     if (next?.kind !== 'service') return
     const [before, after] = [old?.kind === 'service' ? mountOf(old) : undefined, mountOf(next)]
-    if (!after || (before?.name === after.name && (before.isDeclared || !after.isDeclared))) return
+    if (
+      !after ||
+      (before?.name === after.name && (before.isDeclared || !after.isDeclared) && (before.writes || !after.writes))
+    )
+      return
     const stack = next.spec.Labels?.[STACK_LABEL] ?? ''
     const key = `${stack}/${after.name}`
     if (!isRestricted) {
-      if (after.isDeclared) this.#given.add(key)
+      if (after.isDeclared && after.writes) this.#given.add(key)
     } else if (stacks.get(stack)?.exceptions.volumes?.includes(after.name))
       this.#cluster.mark('rbac: a deployer mounts an allowed volume')
     else if (this.#given.has(key)) this.#cluster.mark('rbac: a deployer mounts a volume that an admin has deployed')
@@ -37,9 +41,16 @@ export class VolumeOwnerWatch {
   }
 }
 
-function mountOf({ spec }: Service): { readonly name: string; readonly isDeclared: boolean } | undefined {
-  const { Source: name = '', VolumeOptions } = spec.TaskTemplate?.ContainerSpec?.Mounts?.[0] ?? {}
-  return UNPREFIXED_VOLUMES.includes(name) ? { name, isDeclared: VolumeOptions?.Labels !== undefined } : undefined
+interface Mounted {
+  readonly name: string
+  readonly isDeclared: boolean
+  readonly writes: boolean
+}
+
+function mountOf({ spec }: Service): Mounted | undefined {
+  const { Source: name = '', VolumeOptions, ReadOnly } = spec.TaskTemplate?.ContainerSpec?.Mounts?.[0] ?? {}
+  if (!UNPREFIXED_VOLUMES.includes(name)) return undefined
+  return { name, isDeclared: VolumeOptions?.Labels !== undefined, writes: !ReadOnly }
 }
 
 function violate(what: string): never {

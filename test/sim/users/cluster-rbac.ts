@@ -138,6 +138,7 @@ export class RbacUsers {
       Type: 'volume',
       Target: '/data',
       ...(this.#random.float() < 0.7 && { VolumeOptions: { Labels } }),
+      ...(volume !== undefined && this.#random.float() < 0.25 && { ReadOnly: true }),
     } as const
     const Mounts = volume === undefined ? undefined : [{ ...mount, Source: volume }]
     const spec: ServiceSpec = {

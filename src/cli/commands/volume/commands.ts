@@ -34,6 +34,7 @@ const VOLUME_SHAPE = struct('volume.Volume', {
   NodeID: string,
   Node: string,
   Labels: stringMap,
+  Owner: string,
   State: string,
   Slots: strings,
   UsedAt: string,

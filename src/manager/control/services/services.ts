@@ -11,6 +11,7 @@ import { givingWay } from '../../addresses/giving-way.ts'
 import { scheduleWarnings } from '../../cron/schedule-checks.ts'
 import { certificateWarnings } from '../../http/overruled-certificates.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
+import { plainVolumesAfterRollback } from '../../rbac/plain-volumes.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { checkContainerOptions } from '../../specs/container-options.ts'
 import { checkExternalPod, checkExternalRollback } from '../../specs/external-checks.ts'
@@ -209,6 +210,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
     jobStatus: nextJob(writer, current),
     registryAuth: loginAfterRollback(current, current.previousSpec, view.tasksOfService(current.id)),
     previousRegistryAuth: current.registryAuth,
+    ...plainVolumesAfterRollback(wholeView(view), writer.rights, current),
   }
   const isOld = isMigration(wholeView(view), { ...next, specVersion: current.specVersion })
   if (!isOld || !hasFeature(view.cluster(), 'safeUpdates') || awaitsFirstRun(wholeView(view), current)) return next

@@ -1,7 +1,7 @@
 // `swarmctl stack allow` and `disallow`. Neither changes a service: the rules apply only to a deployer's later requests.
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
-import type { Stack } from '../../../api/objects.ts'
+import type { Stack, Volume } from '../../../api/objects.ts'
 import { type ChangedExceptionsJson, stackJson } from '../../../api/rbac/exceptions-json.ts'
 import type { Exceptions } from '../../../api/rbac/records.ts'
 import { stacksProblem } from '../../../api/rbac/user-json.ts'
@@ -16,11 +16,13 @@ import {
   portsOverlap,
   spelledExceptions,
 } from '../../rbac/exceptions.ts'
+import { writerViolation } from '../../rbac/rules/mount-rules.ts'
 import { serviceViolations } from '../../rbac/rules/service-rules.ts'
 import { stackIn } from '../../rbac/rules/stack-names.ts'
 import { isLocking, type Scope, scopeOf, violationKey } from '../../rbac/rules/violation.ts'
+import { givingMounts } from '../../rbac/rules/volume-owner.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
-import type { StoreView, Transaction } from '../../store/types.ts'
+import { type Change, type StoreView, type Transaction, updateTo } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
 
 const MAX_WARNINGS = 20
@@ -41,7 +43,10 @@ export async function allow(context: ControlContext, stack: string, given: Excep
   return { ...stackJson(stack, scopeOf(view, stack).exceptions), Warnings }
 }
 
-/** Revokes exceptions, and warns about each service that still uses one. @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT */
+/**
+ * Revokes exceptions, and warns about each service that still uses one. It also takes back a volume that an admin has deployed.
+ * @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT, CONFLICT
+ */
 export async function disallow(
   context: ControlContext,
   stack: string,
@@ -51,18 +56,34 @@ export async function disallow(
   const before = scopeOf(context.view, stack)
   await proposeCurrent(context, (view) => {
     const exceptions = exceptionsIn(view, stack)
+    const owned = removed.volumes.flatMap((name) => view.volumesNamed(name)).filter(({ owner }) => owner === stack)
+    const held = { ...exceptions, volumes: [...exceptions.volumes, ...owned.map(({ spec }) => spec.Name)] }
     // Refuse unknown exceptions: if a typo were silently ignored, the stack would keep its permission.
     for (const kind of EXCEPTION_KINDS) {
-      const unknown = removed[kind].find((one) => !exceptions[kind].includes(one))
+      const unknown = removed[kind].find((one) => !held[kind].includes(one))
       if (unknown === undefined) continue
       const known = exceptions[kind].join(', ') || 'none'
       throw new CodedError('NO_SUCH_OBJECT', `stack ${stack} has no exception for ${unknown}; its ${kind}: ${known}`)
     }
     const next = mapExceptions((kind) => exceptions[kind].filter((one) => !removed[kind].includes(one)))
-    return stored(context, stack, next)
+    return [...stored(context, stack, next), ...owned.map((volume) => takenBack(view, stack, volume))]
   })
   const after = scopeOf(context.view, stack)
-  return { ...stackJson(stack, after.exceptions), Warnings: remainingUses(before, after).slice(0, MAX_WARNINGS) }
+  const ofPrefix = removed.volumes
+    .filter((name) => !writerViolation(name, after))
+    .map((name) => `the deployers of ${stack} may still mount ${name}, because its name begins with ${stack}_`)
+  const Warnings = [...ofPrefix, ...remainingUses(before, after)].slice(0, MAX_WARNINGS)
+  return { ...stackJson(stack, after.exceptions), Warnings }
+}
+
+/** @throws {CodedError} CONFLICT while a service would give the volume to the stack again */
+function takenBack(view: StoreView, stack: string, volume: Volume): Change {
+  const giver = givingMounts(view, volume).find(({ spec }) => stackIn(spec) === stack)
+  if (!giver) return updateTo({ ...volume, owner: undefined })
+  throw new CodedError(
+    'CONFLICT',
+    `volume ${volume.spec.Name} belongs to stack ${stack} while service ${giver.spec.Name} mounts it as an admin has deployed it: first deploy the volume as an external one, or remove the mount`,
+  )
 }
 
 function exceptionsIn(view: StoreView, stack: string): Required<Exceptions> {
@@ -104,10 +125,13 @@ function stored(
   const current = view.byName('stack', name)
   const now = formatTime(clock.wallMs())
   const meta = { version: 0, createdAt: now, updatedAt: now }
+  const isEmpty = EXCEPTION_KINDS.every((kind) => exceptions[kind].length === 0)
   if (!current)
-    return [{ kind: 'create', object: { kind: 'stack', id: objectId, meta, name, exceptions } satisfies Stack }]
+    return isEmpty
+      ? []
+      : [{ kind: 'create', object: { kind: 'stack', id: objectId, meta, name, exceptions } satisfies Stack }]
   const expectedVersion = current.meta.version
-  return EXCEPTION_KINDS.every((kind) => exceptions[kind].length === 0)
+  return isEmpty
     ? [{ kind: 'remove', objectKind: 'stack', id: current.id, expectedVersion }]
     : [{ kind: 'update', object: { ...current, exceptions }, expectedVersion }]
 }

@@ -212,6 +212,7 @@ export function volumeRenderer(
       ...on(nodeId),
       ...namesakeJson(view, nodeId),
       Labels: spec.Labels,
+      ...(volume.owner !== undefined && { Owner: volume.owner }),
       State: stateOf(view, volume, names.has(spec.Name)),
       Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
       Images: Object.fromEntries(volume.slots.flatMap(({ service, image }) => (image ? [[service, image]] : []))),

@@ -11,7 +11,14 @@ import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { type NamePattern, namePattern, ownsName, stackIn, whyNotOwned } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
-import { COMPOSE_PROJECT_LABEL, volumeOwner } from './volume-owner.ts'
+import {
+  type AdminMount,
+  adminMounts,
+  COMPOSE_PROJECT_LABEL,
+  claimsOn,
+  isClaimOf,
+  volumeOwner,
+} from './volume-owner.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 
@@ -117,6 +124,12 @@ export function volumeViolations(spec: ServiceSpec, scope: Scope): readonly Viol
   return namedVolumes(spec).flatMap((mount) => volumeViolation(mount, spec, scope) ?? [])
 }
 
+/** What forbids a deployer to declare this volume and write to it. */
+export function writerViolation(name: string, scope: Scope): Violation | undefined {
+  const Labels = { [STACK_LABEL]: scope.stack }
+  return volumeViolation({ Type: 'volume', Source: name, VolumeOptions: { Labels } }, {}, scope)
+}
+
 function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Violation | undefined {
   const { view, stack, exceptions } = scope
   const { Source = '', VolumeOptions } = mount
@@ -141,10 +154,18 @@ function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Vio
     pattern.isFixed &&
     records.some(isOwn) &&
     view.byName('stack', other)?.exceptions.volumes?.includes(pattern.prefix) === true
-  // An external volume could hold any data, and so could one that existed before the stack declared it.
-  const isUnknown = stackIn(VolumeOptions) !== stack || (records.length > 0 && !records.some(isOwn))
+  const isAdmins = (one: AdminMount): boolean =>
+    stackIn(one.spec) === stack &&
+    (!one.mount.ReadOnly || mount.ReadOnly === true) &&
+    (pattern.isFixed
+      ? namePattern(one.mount.Source ?? '', one.spec)?.matches(pattern.prefix) === true
+      : one.mount.Source === Source)
+  // An external volume could hold any data. So could one that existed before the stack declared it, unless an admin has chosen it.
+  const isUnknown = (): boolean =>
+    stackIn(VolumeOptions) !== stack ||
+    (records.length > 0 && !records.some(isOwn) && !services.flatMap(adminMounts).some(isAdmins))
   const isForeign =
-    (!isOwnName && isUnknown) ||
+    (!isOwnName && isUnknown()) ||
     records.some((volume) => hasForeignOrigin(view, volume, stack) || hasForeignWriter(volume, stack, isInvited)) ||
     namesakes.some((use) => use.stack !== stack && !isInvited(use.stack) && !isOutsideReader(use.mount, stack))
   if (isForeign && !isAllowed) {
@@ -184,11 +205,6 @@ function hasForeignOrigin(view: StoreView, volume: Volume, stack: string): boole
   return (stackIn(volume.spec) ?? volumeOwner(view, volume) ?? (isOfCompose ? '' : stack)) !== stack
 }
 
-/** A slot's claim outlasts its service, so the data of a removed stack still belongs to that stack. */
-function hasForeignWriter({ slots, guest }: Volume, stack: string, isInvited: (other: string) => boolean): boolean {
-  return [...slots, ...(guest ? [guest] : [])].some((claim) =>
-    claim.stack === undefined
-      ? !claim.service.startsWith(`${stack}_`)
-      : claim.stack !== stack && !isInvited(claim.stack),
-  )
+function hasForeignWriter(volume: Volume, stack: string, isInvited: (other: string | undefined) => boolean): boolean {
+  return claimsOn(volume).some((claim) => !isClaimOf(stack, claim) && !isInvited(claim.stack))
 }
