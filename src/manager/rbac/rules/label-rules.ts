@@ -15,10 +15,17 @@ export function settingViolations(scope: SettingScope, labels: Labels): readonly
     .filter(([label, text]) => roleFor(scope, label, text) === 'admin')
     .map(([label, detail]) => ({
       rule: label.startsWith(CONTAINER_LABEL_PREFIX) || powerfulLabel({ [label]: detail }) ? 'privileges' : 'label',
-      does: `has ${settingOf(scope, label) ? 'this value in the' : 'the unknown'} label ${label}`,
+      does: `has ${labelText(scope, label, detail)} label ${label}`,
       detail,
       advice: spellingAdvice(scope, label),
     }))
+}
+
+/** Only a keyword is named. Any other value may be one that an admin has set and that the caller may not read. */
+function labelText(scope: SettingScope, label: string, value: string): string {
+  const setting = settingOf(scope, label)
+  if (!setting) return 'the unknown'
+  return setting.adminValues && /^[a-z-]{1,20}$/.test(value) ? `the value ${value} in the` : 'this value in the'
 }
 
 function spellingAdvice(scope: SettingScope, label: string): string | undefined {
