@@ -182,3 +182,13 @@ t.test("the project's secret has not replaced a younger one", async (t) => {
   write('staff', `${SAMPLE}\n`)
   for (const _ of [1, 2]) t.same([(await up()).said.includes('by hand'), read()], [false, `${SAMPLE}\n`])
 })
+
+t.test('stack deploy takes the file, but warns before and after', async (t) => {
+  const { run, read } = await shop(t)
+  await run('secret create staff -', ANN)
+  const replaces = /WARNING: the project's secret staff replaces staff, .*external: true/
+  t.match(await run('stack plan --resolve-image never -c FILE shop'), { said: replaces })
+  const deploy = () => run('stack deploy -q --resolve-image never -c FILE shop')
+  t.match([await deploy(), read()], [{ exitCode: 0, said: replaces }, SAMPLE])
+  t.match(await deploy(), { exitCode: 0, said: /WARNING: .* not staff, which was created by hand/ })
+})

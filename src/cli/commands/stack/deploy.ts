@@ -30,6 +30,7 @@ import {
   wantedStack,
   withSpecs,
 } from './desired-stack.ts'
+import { handMadeWarnings } from './hand-made-clashes.ts'
 import { refuseLostAccess, withoutHostAccess } from './host-access.ts'
 import { leftVolumeTexts } from './left-volumes.ts'
 import { makePlan } from './make-plan.ts'
@@ -155,7 +156,9 @@ async function prepare(
   const onWarning = (text: string) => void warnings.push(text)
   const files = await readCompose(context, flags, { onWarning, isBuilding: flags.on('build') })
   for (const text of meaningWarnings(files, only)) context.stderr.write(`${text}\n`)
-  return await prepareStack(context, client, flags, { stack, only, files, warnings })
+  const prepared = await prepareStack(context, client, flags, { stack, only, files, warnings })
+  for (const text of await handMadeWarnings(client, files, stack, only)) context.stderr.write(`${text}\n`)
+  return prepared
 }
 
 /** Checks, builds and plans. Nothing changes in the cluster. */
