@@ -284,7 +284,7 @@ export const volumeCommands: readonly Command[] = [
       {
         name: 'keep-folder',
         type: switchType,
-        help: "Restore the archive's only folder as a folder, even if it holds what the volume has at its root",
+        help: 'Restore the archive even if it has no files, or has in a folder what the volume has at its root',
       },
       {
         name: 'strip-components',
