@@ -62,7 +62,6 @@ t.test('a request that cannot succeed is refused with the reason, and changes no
   t.match(await swarmctl('volume copy data a'), 'it has the volume itself')
   t.match((await ask(socket, 'PUT', '/swarmd/volumes/a%2F..%2Fx/archive')).text, 'is not the name of a volume')
   t.match((await ask(socket, 'PUT', '/swarmd/volumes/data/archive?strip=-1')).text, 'must be from 0 to 99')
-  t.match(await swarmctl('volume restore --keep-folder --strip-components 1 data'), 'cannot be used together')
   t.strictSame(stored(), before, 'only the audit log has grown')
 })
 

@@ -196,6 +196,7 @@ soakTest("an archive unpacks with BusyBox's tar, and only a sparse one leaves th
   await lab.swarmctl(`volume backup --output ${archive} keep_other`)
   const before = await inVolume(n3, files, 'keep_other')
   t.equal(await inVolume(n3, `busybox tar -xf ${archive} && ${files}`, 'keep_unpacked'), before)
+  t.ok(512 * statSync(archive).blocks < 4_000_000, 'the file has the holes itself')
   await lab.swarmctl(`volume backup --sparse --output ${archive} keep_other`)
   t.ok(statSync(archive).size < 4_000_000)
   await lab.swarmctl(`volume restore --input ${archive} n3/keep_unpacked`)
@@ -209,10 +210,38 @@ soakTest('an archive with a folder around the data needs a flag', async (t) => {
   const refusal = await lab.refusal('volume restore keep_other', readFileSync(archive))
   t.match(refusal, /only the folder "backup\/data".*--strip-components=2.*--keep-folder/)
   t.equal(await inVolume(n3, DESCRIBE, 'keep_other'), before)
-  await lab.swarmctl(`volume restore --keep-folder --input ${archive} keep_other`)
+  t.match(await lab.refusal('volume restore --strip-components=1 keep_other', readFileSync(archive)), 'components=2')
+  const kept = await n1.swarmctl(['volume', 'restore', '--keep-folder', '--input', archive, 'keep_other'])
+  t.match(kept.stderr, /^WARNING: keep_other now has none of the names .* keep_other\.replaced-/)
   t.equal(await inVolume(n3, 'ls', 'keep_other'), 'backup\n')
   await lab.swarmctl(`volume restore --strip-components=2 --input ${archive} keep_other`)
   t.equal(await inVolume(n3, DESCRIBE, 'keep_other'), before)
+})
+
+soakTest('a backup needs no flag, whatever the volume holds by now', async (t) => {
+  for (const [then, now] of [
+    ['mkdir pg; touch pg/base', 'mv pg/base .; rmdir pg'],
+    ['true', 'touch base'],
+  ]) {
+    const before = await inVolume(n3, `rm -rf ./*; ${then}; find .`, 'keep_unpacked')
+    await lab.swarmctl(`volume backup --output ${archive} keep_unpacked`)
+    await inVolume(n3, now!, 'keep_unpacked')
+    await lab.swarmctl(`volume restore --input ${archive} keep_unpacked`)
+    t.equal(await inVolume(n3, 'find .', 'keep_unpacked'), before)
+  }
+})
+
+soakTest('the root keeps its owner and mode unless the archive has an entry for it', async (t) => {
+  for (const [members, flags, root] of [
+    ['*', '--keep-folder', '1000:1001 2770'],
+    ['pg/*', '--strip-components=1 --keep-folder', '1000:1001 2770'],
+    ['pg', '--strip-components=1 --keep-folder', '70:70 700'],
+  ]) {
+    const fill = 'rm -rf ./*; install -d -o 70 -g 70 -m 700 pg; touch pg/base; chown 1000:1001 .; chmod 2770 .'
+    await inVolume(n3, `chmod g-s .; ${fill}; tar -cf ${archive} ${members}`, 'keep_unpacked')
+    await lab.swarmctl(`volume restore ${flags} --input ${archive} keep_unpacked`)
+    t.equal(await inVolume(n3, "stat -c '%u:%g %a' .", 'keep_unpacked'), `${root}\n`, members!)
+  }
 })
 
 soakTest('a volume that was removed by hand is not replaced by an empty one', async (t) => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { fsPath } from '../../src/lib/files/byte-names.ts'
-import { refuseExtraFolder, stripFolders } from '../../src/worker/volumes/extra-folder.ts'
+import { refuseWrongArchive, sharesNoName, stripFolders } from '../../src/worker/volumes/extra-folder.ts'
 
 /** The volume's files, the archive's, and the number of folders that a refusal offers to strip. */
 const CASES: Readonly<Record<string, readonly [string, string, number]>> = {
@@ -24,6 +24,8 @@ const CASES: Readonly<Record<string, readonly [string, string, number]>> = {
   'its own data/data beside other files': ['data/data/a data/conf', 'data/data/a data/conf', 0],
   'its own folder, with a new file beside it': ['pgdata/base pgdata/rows note', 'pgdata/base pgdata/rows', 0],
   'other data that shares one name': ['README a b c', 'docs/README docs/x docs/y', 0],
+  'other data with one of the names in a folder': ['README a', 'main.c docs/README', 0],
+  'its own files beside an old copy of them': ['a b c', 'a b old/a old/b old/c', 0],
   'an empty volume': ['', 'pgdata/base', 0],
 }
 
@@ -41,10 +43,42 @@ function tree(paths: string): string {
 
 t.test('an archive is refused if a folder in it is more like the volume than its top', async (t) => {
   for (const [name, [volume, archive, depth]] of Object.entries(CASES)) {
-    const check = refuseExtraFolder(tree(archive), tree(volume), 'data')
+    const check = refuseWrongArchive(tree(archive), tree(volume), 'data', 0)
     if (depth === 0) await t.resolves(check, name)
     else await t.rejects(check, { code: 'CONFLICT', message: `--strip-components=${depth}.` }, name)
   }
+})
+
+t.test('so is one that has other files beside that folder', async (t) => {
+  for (const [archive, folder] of [
+    ['pgdata/base pgdata/rows compose.yaml', 'pgdata'],
+    ['shop/pgdata/base shop/pgdata/rows shop/.env', 'shop/pgdata'],
+    ['etc/pg/conf var/pg/base var/pg/rows', 'var/pg'],
+    ['\udcfd/pg/base \udcfd/pg/rows note', '/pg'],
+  ] as const)
+    await t.rejects(refuseWrongArchive(tree(archive), tree('base rows pid'), 'data', 0), {
+      message: new RegExp(`${folder}", .*pack that folder alone.*--keep-folder`),
+    })
+})
+
+t.test('after too few stripped folders, the refusal has the whole number', async (t) => {
+  await t.rejects(refuseWrongArchive(tree('data/base data/rows'), tree('base rows'), 'data', 3), {
+    message: /^after --strip-components=3, .* use --strip-components=4\./,
+  })
+})
+
+t.test('an archive without files is refused, also for a new volume', async (t) => {
+  const hollow = tree('')
+  mkdirSync(join(hollow, 'pgdata'))
+  for (const archive of [tree(''), hollow])
+    for (const volume of [tree('base'), undefined])
+      await t.rejects(refuseWrongArchive(archive, volume, 'data', 0), { message: /has no files.*--keep-folder/ })
+})
+
+t.test('a volume with data that keeps none of its names is noticed', async (t) => {
+  t.equal(await sharesNoName(tree('other lost+found/1'), tree('base lost+found/1')), true)
+  t.equal(await sharesNoName(tree('other base'), tree('base rows')), false)
+  t.equal(await sharesNoName(tree('other'), tree('')), false)
 })
 
 t.test("the stripped folder's files and mode become the volume's", async (t) => {

@@ -1,6 +1,7 @@
 // Passes a tar stream on, with some of its entries replaced. It judges nothing: from the first block that is no header of a known kind, all
 // bytes pass as they are, so the tar that unpacks the stream decides what is damaged.
 
+import { Readable } from 'node:stream'
 import { BufferCollector } from '../process/buffer-collector.ts'
 import {
   BLOCK_BYTES,
@@ -48,7 +49,19 @@ export async function* rewriteTar(archive: AsyncIterable<Buffer>, rewrite: Rewri
   }
 }
 
-async function* pieces(input: TarInput, rewrite: Rewrite): AsyncIterable<Buffer> {
+/** @param head the first bytes of an archive @returns undefined if they do not hold the entry's headers */
+export async function firstEntry(head: Buffer): Promise<RawEntry | undefined> {
+  let first: RawEntry | undefined
+  const input = new TarInput(Readable.from([head])[Symbol.asyncIterator]())
+  await pieces(input, (entry): undefined => {
+    first = entry
+  })
+    .next()
+    .catch(() => undefined)
+  return first
+}
+
+async function* pieces(input: TarInput, rewrite: Rewrite): AsyncGenerator<Buffer> {
   for (;;) {
     let own = await nextHeader(input)
     let pax: Buffer = Buffer.alloc(0)

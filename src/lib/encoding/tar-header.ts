@@ -43,6 +43,10 @@ const CHECKSUM: Field = [148, 8]
 const FLAG_AT = 156
 const LINKNAME: Field = [157, 100]
 const MAGIC: Field = [257, 8]
+const OWNER_NAMES: readonly Field[] = [
+  [265, 32],
+  [297, 32],
+]
 const PREFIX: Field = [345, 155]
 const USTAR = 'ustar\x0000'
 const TYPES = new Map(Object.entries(FLAGS).map(([type, flag]) => [flag.charCodeAt(0), type as Flagged]))
@@ -101,6 +105,11 @@ function withRecords(records: readonly Buffer[], block: Buffer): Buffer {
   const body = Buffer.concat(records)
   const pax = { name: 'PaxHeader', type: 'pax', linkname: '', mode: 0, uid: 0, gid: 0, mtime: 0 } as const
   return Buffer.concat([encodeHeader({ ...pax, size: body.length }), body, paddingAfter(body.length), block])
+}
+
+/** Whether the block has the name of a user or a group beside their numbers. */
+export function namesOwner(block: Buffer): boolean {
+  return OWNER_NAMES.some((field) => readText(block, field) !== '')
 }
 
 /** The zeros that fill the last block of a body. */

@@ -1,12 +1,25 @@
 // Writes a directory as a tar stream and reads one back, with owners, ACLs, extended attributes, hard links and holes.
 
+import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { sparseTar } from '../../lib/encoding/plain-tar.ts'
+import { firstEntry } from '../../lib/encoding/rewrite-tar.ts'
+import { namesOwner } from '../../lib/encoding/tar-header.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { startProgram } from './program.ts'
 
+export interface ArchiveFacts {
+  /** It has the form that `writeArchive` gives it, so its top is a volume's root. */
+  readonly isBackup: boolean
+  /** The levels that have an entry, with 0 for `./`. A folder without an entry gets its owner and mode from tar, not from the archive. */
+  readonly depths: ReadonlySet<number>
+}
+
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-']
 const END_OF_ARCHIVE = Buffer.alloc(1024)
+/** Room for the first entry with its extended attributes. */
+const HEAD_BYTES = 128 * 1024
 
 /** Writes the directory to `output` as a tar stream. Leaves `output` open, so that the caller can still abort it after an error. */
 export async function writeArchive(directory: string, output: Writable, signal: AbortSignal): Promise<void> {
@@ -17,18 +30,23 @@ export async function writeArchive(directory: string, output: Writable, signal: 
 }
 
 /** @throws {CodedError} INVALID_PARAMETER if the input is not a whole tar archive */
-export async function readArchive(directory: string, input: Readable, signal: AbortSignal): Promise<void> {
-  const args = ['--extract', '--same-permissions', '--ignore-zeros', ...FLAGS, `--directory=${directory}`]
+export async function readArchive(directory: string, input: Readable, signal: AbortSignal): Promise<ArchiveFacts> {
+  const args = ['--extract', '--verbose', '--same-permissions', '--ignore-zeros', ...FLAGS, `--directory=${directory}`]
   const { child, ended } = startProgram('tar', args, { signal, isLong: true })
-  child.stdout.resume()
-  let tail = Buffer.alloc(0)
+  const depths = new Set<number>()
+  createInterface({ input: child.stdout }).on('line', (path) =>
+    depths.add(path.split('/').filter((name) => name !== '' && name !== '.').length),
+  )
+  let [head, tail] = [Buffer.alloc(0), Buffer.alloc(0)]
   async function* chunks(): AsyncIterable<Buffer> {
     for await (const chunk of input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      if (head.length < HEAD_BYTES) head = Buffer.concat([head, chunk])
       tail = Buffer.concat([tail, chunk.subarray(-END_OF_ARCHIVE.length)]).subarray(-END_OF_ARCHIVE.length)
       yield chunk
     }
   }
-  const [fed] = await Promise.allSettled([pipeline(chunks, child.stdin)])
+  // A client below level 18 sends the holes of a plain archive as zeros.
+  const [fed] = await Promise.allSettled([pipeline(chunks, sparseTar, child.stdin)])
   try {
     await ended
   } catch (error) {
@@ -36,6 +54,13 @@ export async function readArchive(directory: string, input: Readable, signal: Ab
   }
   // Check the end marker, because tar accepts an archive that was cut off between two files.
   if (fed.status === 'rejected' || !tail.equals(END_OF_ARCHIVE)) throw unreadable('it is cut off, or not a tar archive')
+  return { isBackup: await isBackup(head), depths }
+}
+
+/** Every release begins with `./` in the pax format, without the owner's names. Another tar needs two options for that. */
+async function isBackup(head: Buffer): Promise<boolean> {
+  const first = await firstEntry(head)
+  return first?.header.name === './' && first.records.has('ctime') && !namesOwner(first.block)
 }
 
 function unreadable(why: string): CodedError {

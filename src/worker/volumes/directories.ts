@@ -126,13 +126,13 @@ export async function restoreRoomBytes(directory: string, freedBytes = 0): Promi
 }
 
 /** Runs `write`, and aborts it when the disk of `path` is nearly full. @throws {CodedError} VOLUME_DISK_FULL */
-export async function withDiskReserve(
+export async function withDiskReserve<T>(
   path: string,
   clock: Clock,
   signal: AbortSignal,
-  write: (signal: AbortSignal) => Promise<void>,
+  write: (signal: AbortSignal) => Promise<T>,
   leftBytes: (space: StatsFs) => number = reserveBytes,
-): Promise<void> {
+): Promise<T> {
   const stop = new AbortController()
   const space = await statfs(path)
   const { bsize, bavail: before } = space
@@ -148,7 +148,7 @@ export async function withDiskReserve(
   }
   watch().catch((error: unknown) => stop.abort(error))
   try {
-    await write(AbortSignal.any([signal, stop.signal]))
+    return await write(AbortSignal.any([signal, stop.signal]))
   } catch (error) {
     throw /No space left|Disk quota|EDQUOT/i.test(String(error)) ? full : error
   } finally {

@@ -1,7 +1,7 @@
 // Finds the data of a volume in an unpacked archive. `tar -cf old.tar pgdata` puts it one folder too deep, and a database that finds no
 // files at the volume's root starts empty, without an error.
 
-import { lstat, readdir, rename } from 'node:fs/promises'
+import { readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CodedError } from '../../lib/errors.ts'
 import { decodeName, fsPath } from '../../lib/files/byte-names.ts'
@@ -18,6 +18,7 @@ interface Stem {
 /** What file systems and macOS add beside a user's files. */
 const INCIDENTAL = /^(lost\+found$|\.DS_Store$|\._)/
 const MAX_DEPTH = 99
+const MAX_SEARCHED_FOLDERS = 1000
 const NAMED = 3
 
 /** Moves the folder that is `count` levels down in the archive to `to`. @throws {CodedError} INVALID_PARAMETER if files lie outside it */
@@ -31,20 +32,54 @@ export async function stripFolders(archive: string, count: number, to: string): 
   )
 }
 
-/** @throws {CodedError} CONFLICT if a folder of the archive is more like the volume than the archive's top is */
-export async function refuseExtraFolder(archive: string, volume: string, name: string): Promise<void> {
+/**
+ * @param volume its directory; undefined if it is new
+ * @param stripped how many folders were dropped around `archive`
+ * @throws {CodedError} CONFLICT if the archive has no files, or a folder of it is more like the volume than its top is
+ */
+export async function refuseWrongArchive(
+  archive: string,
+  volume: string | undefined,
+  name: string,
+  stripped: number,
+): Promise<void> {
   const packed = await stemOf(archive)
-  if (packed.folders.length === 0) return
+  if (packed.names.length === 0) throw refusal('has no files', 'To restore it all the same')
+  if (volume === undefined) return
   const own = await stemOf(volume)
+  const rootNames = new Set(namesAt(own, 0))
   const depth = likeliestDepth(packed, own)
-  if (depth === 0) return
-  const folder = quote(packed.folders.slice(0, depth).join('/'))
-  const inFolder = new Set(namesAt(packed, depth))
-  const shared = namesAt(own, 0).filter((one) => inFolder.has(one))
-  throw new CodedError(
-    'CONFLICT',
-    `the archive has only the folder ${folder}, and that holds what the volume ${name} has at its root (${listed(shared)}). Nothing was changed. To restore the folder's contents, add --strip-components=${depth}. To restore the folder itself, add --keep-folder`,
+  const folder = depth > 0 ? join(...packed.folders.slice(0, depth)) : await folderWithMost(archive, rootNames)
+  if (!folder) return
+  const shared = (await namesIn(join(archive, folder))).filter((one) => rootNames.has(one))
+  const remedy = depth > 0 ? `use --strip-components=${stripped + depth}` : 'pack that folder alone'
+  throw refusal(
+    `has ${depth > 0 ? 'only' : 'among other files'} the folder ${quote(folder)}, and that holds what the volume ${name} has at its root (${listed(shared)})`,
+    `To restore the folder's contents, ${remedy}. To restore the folder itself`,
   )
+
+  function refusal(fault: string, choice: string): CodedError {
+    const subject = stripped > 0 ? `after --strip-components=${stripped}, the archive` : 'the archive'
+    return new CodedError('CONFLICT', `${subject} ${fault}. Nothing was changed. ${choice}, add --keep-folder`)
+  }
+}
+
+/** Whether the volume has data, and the archive has none of the names at its root. */
+export async function sharesNoName(archive: string, volume: string): Promise<boolean> {
+  const own = new Set(await namesIn(volume))
+  return own.size > 0 && !(await namesIn(archive)).some((name) => own.has(name))
+}
+
+/** The highest folder that has more than half of the names; empty if that is the top, or there is none. */
+async function folderWithMost(top: string, names: ReadonlySet<string>): Promise<string> {
+  const folders = names.size > 0 ? [''] : []
+  for (const folder of folders) {
+    const entries = await entriesIn(join(top, folder))
+    if (2 * entries.filter(({ name }) => names.has(name)).length > names.size) return folder
+    const below = entries.filter(({ isFolder }) => isFolder).slice(0, MAX_SEARCHED_FOLDERS - folders.length)
+    folders.push(...below.map(({ name }) => join(folder, name)))
+  }
+  return ''
 }
 
 /** Paths below the root count too, which tells a volume's own `data/data` from its `data` in an extra folder of that name. */
@@ -73,13 +108,24 @@ function pathsOf({ folders, names }: Stem, depth: number): readonly string[] {
 
 async function stemOf(root: string): Promise<Stem> {
   for (const folders: string[] = []; ; ) {
-    const folder = join(root, ...folders)
-    const names = (await readdir(fsPath(folder), 'buffer')).map(decodeName).filter((name) => !INCIDENTAL.test(name))
-    const only = names.length === 1 && folders.length < MAX_DEPTH ? names[0] : undefined
-    // A symbolic link must not lead to other files of this machine.
-    if (only === undefined || !(await lstat(fsPath(join(folder, only)))).isDirectory()) return { folders, names }
-    folders.push(only)
+    const entries = await entriesIn(join(root, ...folders))
+    const [only] = entries
+    if (entries.length !== 1 || !only?.isFolder || folders.length === MAX_DEPTH)
+      return { folders, names: entries.map(({ name }) => name) }
+    folders.push(only.name)
   }
+}
+
+async function namesIn(folder: string): Promise<readonly string[]> {
+  return (await entriesIn(folder)).map(({ name }) => name)
+}
+
+/** A symbolic link is no folder here: it must not lead to other files of this machine. */
+async function entriesIn(folder: string): Promise<readonly { readonly name: string; readonly isFolder: boolean }[]> {
+  const entries = await readdir(fsPath(folder), { encoding: 'buffer', withFileTypes: true })
+  return entries
+    .map((entry) => ({ name: decodeName(entry.name), isFolder: entry.isDirectory() }))
+    .filter(({ name }) => !INCIDENTAL.test(name))
 }
 
 function listed(names: readonly string[]): string {

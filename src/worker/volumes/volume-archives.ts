@@ -1,6 +1,6 @@
 // Reads and writes a volume's files as a tar stream, for the requests of users.
 
-import { mkdir } from 'node:fs/promises'
+import { chmod, chown, mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import type { Labels } from '../../api/spec.ts'
@@ -14,7 +14,7 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { isEmpty, syncDisk, withDiskReserve } from './directories.ts'
 import { editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
-import { refuseExtraFolder, stripFolders } from './extra-folder.ts'
+import { refuseWrongArchive, sharesNoName, stripFolders } from './extra-folder.ts'
 import type { VolumeCatalog } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { VolumeDisk } from './volume-disk.ts'
@@ -41,8 +41,15 @@ interface RestoreOptions {
   readonly isFill?: boolean
   /** how many folders around the data are dropped */
   readonly strip?: number
-  /** fails if the data seems to lie in a folder of the archive */
+  /** fails if the archive has no files, or the data seems to lie in a folder of it */
   readonly checksFolder?: boolean
+}
+
+interface Restored {
+  /** the name under which the previous data is kept; empty if there was none */
+  readonly keptAs: string
+  /** The volume had data, and has kept none of the names at its root. */
+  readonly sharesNoName: boolean
 }
 
 const EDIT_PAUSE_MS = 30_000
@@ -84,27 +91,28 @@ export class VolumeArchives {
     return this.#options.catalog.directoryOf(volume)
   }
 
-  /**
-   * Replaces the volume's data with a tar stream, once the whole stream is on the disk.
-   * @returns the name under which the previous data is kept; empty if there was none
-   */
+  /** Replaces the volume's data with a tar stream, once the whole stream is on the disk. */
   async restore(
     { name, stamp }: RequiredVolume,
     { labels, lost, isFill, strip = 0, checksFolder }: RestoreOptions,
     input: Readable,
     signal: AbortSignal,
-  ): Promise<string> {
+  ): Promise<Restored> {
     const { clock, random } = this.#options
     await this.#options.containers.requireUnwritten([name])
     return this.#options.disk.withScratch(async (scratch, disk) => {
       const files = join(scratch, 'data')
       const whole = strip > 0 ? join(scratch, 'archive') : files
       await mkdir(whole, { mode: 0o755 })
-      await withDiskReserve(disk.scratch, clock, signal, (sparing) => readArchive(whole, input, sparing))
+      const { isBackup, depths } = await withDiskReserve(disk.scratch, clock, signal, (sparing) =>
+        readArchive(whole, input, sparing),
+      )
       if (strip > 0) await stripFolders(whole, strip, files)
       const present = { name, stamp: '' }
-      if (checksFolder && !(await this.#options.catalog.absence(present)))
-        await refuseExtraFolder(files, await this.directoryOf(present), name)
+      const former = (await this.#options.catalog.absence(present)) ? undefined : await this.directoryOf(present)
+      if (checksFolder && (strip > 0 || !isBackup)) await refuseWrongArchive(files, former, name, strip)
+      if (former && !depths.has(strip)) await copyOwnerAndMode(former, files)
+      const isOther = former !== undefined && (await sharesNoName(files, former))
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
       const install = async (): Promise<boolean> => {
@@ -120,7 +128,8 @@ export class VolumeArchives {
         const branching = { branch, stamp: stamp || branch, replaces, history: '', stillAt: formatTime(clock.wallMs()) }
         return this.#options.catalog.install(name, unpacked(name, branching), files, labels, keepAs)
       }
-      return (await this.#options.locks.volumes([name], () => this.#options.locks.catalog(install))) ? keepAs : ''
+      const isKept = await this.#options.locks.volumes([name], () => this.#options.locks.catalog(install))
+      return { keptAs: isKept ? keepAs : '', sharesNoName: isKept && isOther }
     })
   }
 
@@ -152,4 +161,10 @@ export class VolumeArchives {
       })
     })
   }
+}
+
+async function copyOwnerAndMode(from: string, to: string): Promise<void> {
+  const { uid, gid, mode } = await stat(from)
+  await chown(to, uid, gid)
+  await chmod(to, mode)
 }

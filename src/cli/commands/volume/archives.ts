@@ -9,6 +9,7 @@ import { LEVELS } from '../../../api/feature-levels.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { plainTar, sparseTar } from '../../../lib/encoding/plain-tar.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
+import { appendWithHoles } from '../../../lib/files/append-with-holes.ts'
 import { syncFolder, syncOutput } from '../../../lib/files/durable-file.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
@@ -72,8 +73,13 @@ async function save(archive: AsyncIterable<Buffer>, path: string): Promise<void>
   try {
     // An existing file is removed first: it would keep its permissions, and a symbolic link would redirect the data.
     await rm(partial, { force: true })
-    const file = await open(partial, 'wx', 0o600)
-    await pipeline(archive, file.createWriteStream({ flush: true }))
+    const file = await open(partial, 'ax', 0o600)
+    try {
+      await appendWithHoles(file, archive)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
     await rename(partial, path)
     await syncFolder(dirname(path))
   } finally {
@@ -85,8 +91,6 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
   const path = flags.text('input') || '-'
   if (path === '-' && context.stdin.isTTY)
     throw new CliError('requested restore from stdin, but stdin is a terminal: use -i FILE, or redirect')
-  if (flags.changed('strip-components') && flags.on('keep-folder'))
-    throw new CliError('--strip-components and --keep-folder cannot be used together')
   const client = await context.client()
   const query = await folderQuery(client, flags)
   const body = new PassThrough()
@@ -95,13 +99,13 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
     throw new CliError(`cannot read the archive: ${errorMessage(error)}`)
   })
   try {
-    const sending = client.json<{ KeptAs: string }>('PUT', `${volumePath(volume)}/archive`, {
+    const sending = client.json<{ KeptAs: string; SharesNoName?: boolean }>('PUT', `${volumePath(volume)}/archive`, {
       query,
       body,
       signal: over.signal,
       lasts: 'long',
     })
-    const [{ KeptAs }] = await Promise.all([sending, reading])
+    const [{ KeptAs, SharesNoName }] = await Promise.all([sending, reading])
     // `refresh` makes the managers learn of the restored volume before the user starts a service on it.
     const name = volume.slice(volume.indexOf('/') + 1)
     const all = await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', {
@@ -109,6 +113,10 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
       filters: { name: { [name]: true } },
     })
     context.stdout.write(`${volume} is restored.${KeptAs && ` Its previous data is kept as ${KeptAs}.`}\n`)
+    if (SharesNoName)
+      context.stderr.write(
+        `WARNING: ${volume} now has none of the names that it had at its root. If this was the wrong archive, the data is in ${KeptAs}.\n`,
+      )
     const sameName = all.filter(({ Name }) => Name === name)
     context.stderr.write(unusedNote(volume, sameName))
   } finally {
@@ -120,9 +128,10 @@ export async function restore(context: Context, flags: Flags, [volume = '']: rea
 /** What the node does with a folder around the data. */
 async function folderQuery(client: ApiClient, flags: Flags): Promise<Readonly<Record<string, string | boolean>>> {
   const strip = flags.uint('strip-components')
-  if (strip === undefined) return flags.on('keep-folder') ? {} : { 'check-folder': true }
+  const check = { 'check-folder': !flags.on('keep-folder') && strip !== 0 }
+  if (!strip) return check
   // An older manager would ignore the number.
-  if (strip === 0 || (await featureLevel(client)) >= LEVELS.strippedFolders) return { strip: String(strip) }
+  if ((await featureLevel(client)) >= LEVELS.strippedFolders) return { ...check, strip: String(strip) }
   throw new CliError(
     `--strip-components needs feature level ${LEVELS.strippedFolders}: upgrade swarmd on every manager. Nothing was changed.`,
   )

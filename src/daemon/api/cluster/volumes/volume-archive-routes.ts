@@ -53,7 +53,7 @@ interface ArchiveOptions {
   readonly IsFill?: boolean
   /** How many folders around the data are dropped. */
   readonly Strip?: number
-  /** The archive is refused if its data seems to lie in a folder. A node below level 18 ignores this. */
+  /** The archive is refused if it has no files, or its data seems to lie in a folder. A node below level 18 ignores this. */
   readonly ChecksFolder?: boolean
 }
 
@@ -105,9 +105,9 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
         recorded: true,
         streamsBody: true,
         purpose:
-          'Replaces the data of a volume, and keeps the former data. `NODE/NAME` may name a new volume. `strip` drops that many folders around the data. `check-folder` refuses an archive whose only folder holds what the volume has at its root.',
+          'Replaces the data of a volume, and keeps the former data. `NODE/NAME` may name a new volume. `strip` drops that many folders around the data. `check-folder` refuses an archive that has no files, or has in a folder what the volume has at its root. `SharesNoName` says that the root has kept none of its names.',
         body: 'a tar archive',
-        answer: '{ KeptAs }',
+        answer: '{ KeptAs, SharesNoName }',
       },
       (call, { view }) =>
         passOn(server, call, view, (_, input) => withFolderChoice(view, restorePlace(view, input), call)),
@@ -195,7 +195,7 @@ export function volumeArchiveRoutes(server: Server): readonly Route[] {
         streamsBody: true,
         purpose: 'Internal: replaces or creates a volume on this node.',
         body: 'a tar archive',
-        answer: '{ KeptAs }',
+        answer: '{ KeptAs, SharesNoName }',
       },
       (call) => restore(server, call),
     ),
@@ -321,7 +321,7 @@ async function restore(server: Server, call: Call): Promise<void> {
     ChecksFolder = false,
   } = optionsOf(call)
   const lost = parseLineage(tryJson(Lineage ?? 'null'))
-  const KeptAs = await server.cluster
+  const { keptAs, sharesNoName } = await server.cluster
     .nodeVolumes()
     .restore(
       { name: checkedName(call.id), stamp },
@@ -329,7 +329,7 @@ async function restore(server: Server, call: Call): Promise<void> {
       call.request,
       call.signal,
     )
-  sendJson(call, 200, { KeptAs })
+  sendJson(call, 200, { KeptAs: keptAs, ...(sharesNoName && { SharesNoName: true }) })
 }
 
 function volumeOf(call: Call): { readonly name: string; readonly stamp: string } {
