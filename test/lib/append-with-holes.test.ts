@@ -16,7 +16,11 @@ const CHUNKS = [zeros, Buffer.concat([Buffer.from('a'), zeros, Buffer.from('b')]
 
 async function write(path: string): Promise<void> {
   const file = await open(path, 'a')
-  await appendWithHoles(file, Readable.from(CHUNKS)).finally(() => file.close())
+  try {
+    await appendWithHoles(file, Readable.from(CHUNKS))
+  } finally {
+    await file.close()
+  }
 }
 
 t.test('zeros at the start, within a chunk and at the end take no space', async (t) => {
