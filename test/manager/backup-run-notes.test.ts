@@ -70,7 +70,7 @@ t.test('a run is not called good if the repository does not say so', async (t) =
 t.test('a restore of a stack gives the times of volumes that were not read at one moment', async (t) => {
   const { r, notes } = await start(t)
   for (const [earlierMs, expected] of [
-    [3_000, /^The volumes of shop were read at different times, 3 seconds apart/],
+    [3_000, /^The volumes of shop were read 3 seconds apart\.$/],
     [600_000, /^WARNING: .* 10 minutes apart, .*: n1\/shop_files at \S+Z; n1\/shop_orders at \S+Z\.$/],
   ] as const) {
     await r.backUp('b', ({ spec }) => (spec.Name === 'shop_files' ? { earlierMs } : {}))

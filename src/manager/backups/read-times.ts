@@ -25,14 +25,15 @@ export function readTimes(
   const sorted = reads.toSorted((a, b) => a.timeMs - b.timeMs || compareText(a.label, b.label))
   const gapMs = (sorted.at(-1)?.timeMs ?? 0) - (sorted[0]?.timeMs ?? 0)
   if (gapMs === 0) return undefined
+  const gap = humanDuration(gapMs).toLowerCase()
+  if (gapMs < USUAL_GAP_MS) return { text: `The volumes of ${stack} were read ${gap} apart.`, isWarning: false }
   const moments = [...groupBy(sorted, ({ timeMs }) => toSecond(formatTime(timeMs)))].map(([time, own]) => {
     const labels = own.map(({ label }) => label)
     return `${someOf(labels, MAX_NAMED)} at ${time}`
   })
   if (moments.length > MAX_MOMENTS) moments.splice(MAX_MOMENTS / 2, moments.length - MAX_MOMENTS, '…')
-  const gap = humanDuration(gapMs).toLowerCase()
   return {
     text: `The volumes of ${stack} were read at different times, ${gap} apart, so their data may not fit together: ${moments.join('; ')}.`,
-    isWarning: gapMs >= USUAL_GAP_MS,
+    isWarning: true,
   }
 }
