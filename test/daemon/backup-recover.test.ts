@@ -102,7 +102,7 @@ t.test('a recovery warns of an unreadable snapshot, and remembers it as damage',
     unreadableId: 'e'.repeat(64),
   })
   t.match(await recover('--cluster cluster'), { code: 0, output: 'skipped 1 unreadable snapshot (eeeeeeee)' })
-  t.match(requireRepository(cluster.store).damage, { message: '1 snapshot cannot be read (eeeeeeee)' })
+  t.match(requireRepository(cluster.store).damage, { message: 'has 1 unreadable snapshot (eeeeeeee)' })
 })
 
 t.test('the report waits until the node has told its host name', async (t) => {
@@ -145,7 +145,7 @@ t.test('a recovery first says that its run had failed, and that a stack was read
     before,
     /^WARNING: The volumes of shop .* 24 hours apart.*files at 2026-03-01T00:00:00Z; n1\/orders at 2026-03-02/m,
   )
-  t.match(before, /^The volumes of blog were read at different times, 3 seconds apart/m)
+  t.match(before, /^The volumes of blog were read 3 seconds apart\.$/m)
   t.match(report, /Check these:.*had failed for n1\/files.*The volumes of shop/s)
 })
 

@@ -72,6 +72,16 @@ t.test('ls offers another cluster, and --cluster lists and restores its snapshot
   t.match(await restore(t, 'wal --cluster=', undefined, ''), { exitCode: 1, stderr: 'needs the ID' })
 })
 
+t.test('ls says on standard error that it leaves out an unreadable snapshot', async (t) => {
+  nodes.unreadable.push('e'.repeat(64))
+  t.teardown(() => void nodes.unreadable.pop())
+  t.match(await served.swarmctl(['backup', 'ls', '-q']), {
+    exitCode: 0,
+    stdout: /^00000000\n22222222\n$/,
+    stderr: 'leaves out 1 unreadable snapshot (eeeeeeee)',
+  })
+})
+
 /** Restores `data` without --detach. Whenever the command sleeps, the next of the changes stands for the managers' work. */
 async function follow(...changes: readonly ((volume: Volume) => Partial<Volume>)[]): Promise<string> {
   const meanwhile = (): Promise<unknown> | undefined => {

@@ -100,7 +100,7 @@ t.test('a marked snapshot is restored only by its id, and is not listed beside i
   const { r, first, second } = await start(t)
   r.keepMarkedTwin()
   const [marked] = await r.backUp('torn', () => ({ mark: 'inconsistent' }))
-  const listed = await r.request((context) => snapshotsJson(context, 'shop'))
+  const { snapshots: listed } = await r.request((context) => snapshotsJson(context, 'shop'))
   t.same(
     listed.map(({ ID }) => ID),
     [...first, ...second, marked],
@@ -118,7 +118,7 @@ t.test('a marked snapshot is restored only by its id, and is not listed beside i
 t.test('a disturbed read is not listed if its run has stored the volume after all', async (t) => {
   const { r, first, second } = await start(t)
   r.keepMarkedTwin(5_000)
-  const listed = await r.request((context) => snapshotsJson(context, 'shop'))
+  const { snapshots: listed } = await r.request((context) => snapshotsJson(context, 'shop'))
   t.same(
     listed.map(({ ID }) => ID),
     [...first, ...second],
@@ -508,7 +508,7 @@ t.test('a stack’s restore does not bring back a removed volume that no service
     ['n1/shop_data'],
   )
   t.match(Notes, [/^shop_old was removed/])
-  const listed = await r.request((context) => snapshotsJson(context, 'n1/shop_data'))
+  const { snapshots: listed } = await r.request((context) => snapshotsJson(context, 'n1/shop_data'))
   t.equal(listed.length, 3)
 })
 
@@ -530,7 +530,7 @@ t.test('a deployer lists and restores his own stack’s data, and nothing else',
   const labels = { [STACK_LABEL]: 'shop', 'io.swarmctl.kept-from': 'blog_data', 'io.swarmctl.unknown': '1', own: 'x' }
   await r.backUp('a', ({ nodeId }) => (nodeId === 'n3' ? { labels } : {}))
   const listed = async (rights: Rights) =>
-    (await r.request((context) => snapshotsJson(context, ''), rights)).map(({ Name }) => Name).sort()
+    (await r.request((context) => snapshotsJson(context, ''), rights)).snapshots.map(({ Name }) => Name).sort()
   t.same(await listed(ANN), ['shop_cache', 'shop_v2_data'])
   for (const Name of ['blog', 'blog_data', 'n2/blog_data'])
     await t.rejects(r.begin({ Name, DryRun: true }, ANN), { code: 'NO_SUCH_OBJECT' })
@@ -568,7 +568,9 @@ t.test('an admin lists and restores the snapshots of another cluster, and only w
   const [first] = await r.backUp('prod', ({ nodeId }) => ({ node: `p${nodeId}`, line: `of-${nodeId}` }), 'production')
   r.mark('staging')
   const clusters = async (rights?: Rights, withOthers = true) =>
-    (await r.request((context) => snapshotsJson(context, 'shop', withOthers), rights)).map(({ Cluster }) => Cluster)
+    (await r.request((context) => snapshotsJson(context, 'shop', withOthers), rights)).snapshots.map(
+      ({ Cluster }) => Cluster,
+    )
   t.same(
     [await clusters(), await clusters(undefined, false), await clusters(ANN)],
     [['production', 'production'], [], []],

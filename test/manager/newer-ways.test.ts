@@ -149,6 +149,8 @@ t.test('a later backup takes its place, and so does none once the repository lac
   })
   await r.c.write([updated(data(r), { backup: undefined })])
   const repository = repositoryOf(r.c.store)!
-  await r.request((context) => recordLostSnapshots({ ...context, repository } as unknown as StepContext, []))
+  await r.request((context) =>
+    recordLostSnapshots({ ...context, repository } as unknown as StepContext, { own: [], unreadable: [] }),
+  )
   t.same([backupWay(r.c.store, data(r)), repositoryOf(r.c.store)!.loss], [undefined, undefined])
 })

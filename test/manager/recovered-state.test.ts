@@ -14,6 +14,8 @@ import { unplacedServices } from '../../src/manager/backups/unplaced-services.ts
 import { imageSources } from '../../src/manager/dispatcher/image-sources.ts'
 import { updatedService } from '../../src/manager/specs/service-changes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { backupWay } from '../../src/manager/volumes/advice/ways-back.ts'
+import { lineageOf } from '../../src/manager/volumes/records/volume-users.ts'
 import { aRepository } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 import { DATA, labelled, places, random, record, report, spec, waitText } from './support/volume-cluster.ts'
@@ -87,6 +89,46 @@ t.test(
   },
 )
 
+t.test(
+  'if the last snapshot is damaged or gone, the notice and the waiting task name the newest one left',
+  async (t) => {
+    const before = await withVolume(DATA, 'damaged')
+    const line = lineageOf(record(before))?.line ?? record(before).id
+    const own = (id: string, number: number, more = {}): Snapshot =>
+      ({ ...snapshot(id, number), line, ...more }) as Snapshot
+    const listed = [
+      own('sunday', 0),
+      own('monday', 1, { timeMs: 2_000 }),
+      own('torn', 2, { mark: 'inconsistent' }),
+      snapshot('other'),
+    ]
+    const advice = 'left is from 1970-01-01T00:00:02Z: `swarmctl backup restore data --at monday` takes it.'
+    const c = await recover(before, listed)
+    t.match(noticesOf(c), `its snapshot of 1970-01-01T00:00:05Z is damaged or gone. The newest one ${advice}`)
+    t.has(backupWay(c.store, record(c)), {
+      at: formatTime(2_000),
+      command: 'swarmctl backup restore n1/data --at monday',
+    })
+    const alone = await recover(before)
+    t.equal(backupWay(alone.store, record(alone)), undefined)
+    await before.write([updateTo({ ...record(before), backup: { repositoryId: access.id, isLost: true } })])
+    t.match(noticesOf(await recover(before, listed)), `its last snapshot is damaged or gone. The newest one ${advice}`)
+  },
+)
+
+t.test('a notice says which of the two snapshots of a volume with a failing partner is damaged or gone', async (t) => {
+  const before = await withVolume(DATA, 'last')
+  const backup = record(before).backup!
+  await before.write([
+    updateTo({ ...record(before), backup: { ...backup, matching: { ...backup.stored!, snapshotId: 'matching' } } }),
+  ])
+  t.match(
+    noticesOf(await recover(before, [snapshot('matching', 1)])),
+    /is not its last one, because .* damaged or gone\.$/,
+  )
+  t.match(noticesOf(await recover(before, [snapshot('last')])), /may not fit another volume .* damaged or gone\.$/)
+})
+
 t.test('a notice names the last snapshot with data, if the volume comes back empty', async (t) => {
   const empty = (id: string, number: number): Snapshot => ({ ...snapshot(id, number), sizeBytes: 0 }) as Snapshot
   const earlier = [snapshot('older', 0), snapshot('full', 1)]
@@ -104,7 +146,7 @@ t.test('a service whose volume is in no backup waits, and the notice says why', 
   const cases = [
     ['it has opted out', await withVolume(labelled({ backup: 'false' }), 'outdated')],
     ['no run has stored it', await withVolume(DATA)],
-    ['its snapshot was removed from the repository', await withVolume(DATA, 'removed')],
+    ['its snapshot of 1970-01-01T00:00:05Z is damaged or gone', await withVolume(DATA, 'removed')],
   ] as const
   for (const [reason, stored] of cases) {
     const c = await recover(stored, [snapshot('outdated')])

@@ -96,6 +96,12 @@ export interface RunVolumeJson {
   }
 }
 
+/** A snapshot whose own file is damaged. */
+export interface UnreadableJson {
+  readonly ID: string
+  readonly Kind: 'unreadable'
+}
+
 export interface SnapshotJson {
   /** restic's full id */
   readonly ID: string

@@ -48,7 +48,10 @@ export type BackupCommand =
     }
   /** Fails if the node cannot use the repository. */
   | ({ readonly kind: 'probe-repository' } & InRepository)
-  /** Sends the snapshots of all clusters as bytes: a ListedSnapshot in each line of JSON. */
+  /**
+   * Sends the snapshots of all clusters as bytes: a ListedSnapshot in each line of JSON. Answers with the ids of the unreadable ones; a
+   * node below level 18 answers with nothing.
+   */
   | ({ readonly kind: 'list-snapshots' } & InRepository)
   /** Stores a snapshot of each volume, all from one moment. Answers with StoredVolumes. */
   | ({

@@ -42,6 +42,8 @@ export interface ReleaseStep {
    * somebody removes the job.
    */
   readonly preStartJobId?: string
+  /** The step failed in a `pre_start` step, and not after those had succeeded. A leader before 0.10.0 does not note it. */
+  readonly hasFailedPreStart?: true
   /** The store's index when the step's migration had ended. A leader before 0.10.0 does not note it. */
   readonly migratedIndex?: number
   /** The wall times between which the step has waited for a backup. While it waits, `untilMs` is the latest end. */

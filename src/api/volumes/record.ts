@@ -81,7 +81,10 @@ export interface VolumeRecord {
   readonly stoppedRestore?: { readonly replacedId: string; readonly at: string } | undefined
   readonly problem?: VolumeProblem | undefined
   readonly backup?: VolumeBackup | undefined
-  /** The last snapshot of a record that this one has replaced. Only advice reads it, so a run still counts this data as not stored. */
+  /**
+   * The last snapshot of a record that this one has replaced, or the newest one left after the last one is damaged or gone. Only advice
+   * reads it, so a run still counts this data as not stored.
+   */
   readonly earlierBackup?: VolumeBackup | undefined
   /** Only for a kept volume: set once the operator has ended the hint that it has writes which the service lacks. */
   readonly isHintDismissed?: boolean | undefined

@@ -17,6 +17,12 @@ interface ListContext {
   readonly signal: AbortSignal
 }
 
+export interface Listing
+  extends Readonly<Record<'own' | 'ofRelatives' | 'ofOthers' | 'spentDrafts', readonly Snapshot[]>> {
+  /** the ids of the snapshots, of any program, whose own files are damaged */
+  readonly unreadable: readonly string[]
+}
+
 /** The oldest comes first. Runs are ordered by their numbers, so that a wrong clock does not count. */
 export async function listSnapshots(context: ListContext, repository: Repository): Promise<readonly Snapshot[]> {
   return (await listWithRelatives(context, repository)).own
@@ -26,12 +32,9 @@ export async function listSnapshots(context: ListContext, repository: Repository
  * `ofOthers` are the snapshots of all other clusters. `ofRelatives` are those among them with the same id: of the original of a recovered
  * cluster, or of one recovered from this one. `spentDrafts` are the cluster's drafts whose proved snapshot exists; no other list has them.
  */
-export async function listWithRelatives(
-  context: ListContext,
-  repository: Repository,
-): Promise<Readonly<Record<'own' | 'ofRelatives' | 'ofOthers' | 'spentDrafts', readonly Snapshot[]>>> {
+export async function listWithRelatives(context: ListContext, repository: Repository): Promise<Listing> {
   const { view, commands, signal } = context
-  const listed = await onRepositoryNode(context, (nodeId) =>
+  const { snapshots: listed, unreadable } = await onRepositoryNode(context, (nodeId) =>
     new BackupCommands(commands, nodeId, signal).list({ repository: accessOf(repository) }),
   )
   const clusterId = view.cluster()?.id ?? ''
@@ -46,6 +49,7 @@ export async function listWithRelatives(
     own: all.filter(isOwn),
     ofRelatives: ofOthers.filter((one) => one.clusterId === clusterId),
     ofOthers,
+    unreadable,
     spentDrafts: listed.filter((one) => one.isDraft && !shown.has(one) && isOwn(one)),
   }
 }

@@ -1,5 +1,6 @@
 // What `backup recover` makes of the volumes: each gets a restore of its last snapshot, or a notice that says what is missing.
 
+import type { StoredVolume, VolumeBackup } from '../../api/backups/records.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
@@ -12,7 +13,8 @@ import { isKept, tasksMounting, usersOf } from '../volumes/records/volume-users.
 import { withRestore } from '../volumes/restores/restores.ts'
 import { coverageOf } from './coverage.ts'
 import { migratedSince } from './migrated-since.ts'
-import { snapshotsOf } from './repository.ts'
+import { newestSnapshotOf, withoutLastSnapshot } from './missing-snapshots.ts'
+import { backupOf, snapshotsOf } from './repository.ts'
 
 export interface RecoveredVolume {
   /** undefined if the record is dropped */
@@ -30,7 +32,7 @@ export interface VolumeSources {
 /** It takes only the snapshot that the state names, because any node can write others. */
 export function recoveredVolume(view: StoreView, stored: Volume, sources: VolumeSources): RecoveredVolume {
   const { spec, nodeId, storage, presence } = stored
-  const volume = withoutOtherNodes(stored)
+  const volume = withoutOtherNodes(withoutMissing(view, stored, sources))
   if (isKept(stored) || storage === 'shared') return { volume: undefined, notices: [] }
   const coverage = coverageOf(view, stored)
   const named = coverage.kind === 'due' ? snapshotsOf(view, stored) : []
@@ -53,18 +55,17 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
       notices: [
         ...notices,
         ...emptyNotices(snapshot, sources),
-        ...(last === named.at(-1)
-          ? newerNotices(snapshot, sources)
-          : [matchingNotice(what, spec.Name, named.at(-1)!.snapshotId)]),
+        ...otherSnapshotNotices(what, spec.Name, snapshot, named, sources),
       ],
     }
   }
+  const isMissing = wanted !== undefined || (coverage.kind === 'due' && backupOf(view, stored)?.isLost === true)
+  if (isMissing) return { volume, notices: [missingNotice(view, stored, wanted?.takenAt, sources)] }
   if (isFolder(spec.Name)) return { volume, notices: directoryNotices(view, stored) }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
-  if (presence === 'expected' && !hasRun && !wanted) return { volume: undefined, notices: [] }
-  const reason = wanted
-    ? 'its snapshot was removed from the repository'
-    : coverage.kind === 'uncovered'
+  if (presence === 'expected' && !hasRun) return { volume: undefined, notices: [] }
+  const reason =
+    coverage.kind === 'uncovered'
       ? coverage.reason
       : coverage.kind === 'ignored' && presence === 'present'
         ? 'it has opted out'
@@ -73,6 +74,46 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
     volume,
     notices: [`Volume ${spec.Name} of ${nodeName(view, nodeId)} is not restored: ${reason}. ${remedy(view, stored)}`],
   }
+}
+
+/** Advice must not name a snapshot that cannot be restored. */
+function withoutMissing(view: StoreView, volume: Volume, { snapshots }: VolumeSources): Volume {
+  const isMissing = (backup: VolumeBackup | undefined): boolean =>
+    backup?.stored !== undefined && !snapshots.has(backup.stored.snapshotId)
+  return {
+    ...volume,
+    ...(isMissing(volume.earlierBackup) && { earlierBackup: undefined }),
+    ...(isMissing(backupOf(view, volume)) && withoutLastSnapshot(volume, [...snapshots.values()])),
+  }
+}
+
+function missingNotice(
+  view: StoreView,
+  volume: Volume,
+  takenAt: string | undefined,
+  { snapshots }: VolumeSources,
+): string {
+  const { spec, nodeId } = volume
+  const what = `${isFolder(spec.Name) ? 'The folder' : 'Volume'} ${spec.Name} of ${nodeName(view, nodeId)}`
+  const fact = `${what} is not restored: its ${takenAt ? `snapshot of ${toSecond(takenAt)}` : 'last snapshot'} is damaged or gone.`
+  const other = newestSnapshotOf(volume, [...snapshots.values()])
+  if (!other) return `${fact} ${remedy(view, volume)}`
+  return `${fact} The newest one left is from ${toSecond(formatTime(other.timeMs))}: \`swarmctl backup restore ${spec.Name} --at ${other.id.slice(0, 8)}\` takes it.`
+}
+
+/** @param named the snapshots that the volume's record names, the one for a recovery first */
+function otherSnapshotNotices(
+  what: string,
+  name: string,
+  taken: Snapshot & { kind: 'volume' },
+  named: readonly StoredVolume[],
+  sources: VolumeSources,
+): readonly string[] {
+  const other = named.find(({ snapshotId }) => snapshotId !== taken.id)
+  if (!other) return newerNotices(taken, sources)
+  if (sources.snapshots.has(other.snapshotId)) return [matchingNotice(what, name, other.snapshotId)]
+  const flaw = other === named.at(-1) ? 'is not its last one' : 'may not fit another volume of its task'
+  return [`${what} ${flaw}, because that of ${toSecond(other.takenAt)} is damaged or gone.`]
 }
 
 /** All nodes are lost, so no other one has a copy or newer data. */

@@ -9,6 +9,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import type { StoreView } from '../store/types.ts'
 import { listSnapshots } from './list-snapshots.ts'
+import { dropFromRecords } from './lost-snapshots.ts'
 import { accessOf, changeRepository, damageOf } from './repository.ts'
 import { onRepositoryNode } from './repository-nodes.ts'
 import { snapshotsInUse } from './snapshots-in-use.ts'
@@ -41,6 +42,9 @@ export async function endDamage(context: StepContext): Promise<string> {
   // After a failure, a broken snapshot may be all that is left of a volume.
   const forgets = run.repair?.forgets === true && !run.hasFailed
   const unused = forgets ? broken.filter((id) => !snapshotsInUse(view).includes(id)) : []
+  // The records come first, or after an interruption the next run would take these snapshots for lost.
+  const doomed = new Set(unused)
+  await dropFromRecords(context, (id) => doomed.has(id), [...own.values()])
   // An unreadable snapshot is in no listing, so only the node can tell it from another cluster's, which must stay.
   for (let from = 0; from < unused.length; from += IDS_AT_ONCE) {
     const some = unused.slice(from, from + IDS_AT_ONCE)

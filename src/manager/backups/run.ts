@@ -116,7 +116,7 @@ export class Run {
       if (!(await this.#isRepeated('begin', error))) await this.#end(errorMessage(error))
       return
     }
-    await recordLostSnapshots(context, listed.own)
+    await recordLostSnapshots(context, listed)
     await recordOtherWriter(context, listed)
     // The volumes of a stack that was deployed a moment ago are not reported yet.
     await eachNode(view.list('node'), ({ id }) => surveyor.catchUp(id, this.#signal))

@@ -52,12 +52,14 @@ export class BackupCommands {
     }
   }
 
-  /** The snapshots of all clusters whose tags are valid. */
-  async list(fields: Fields<'list-snapshots'>): Promise<readonly Snapshot[]> {
+  /** The snapshots of all clusters whose tags are valid, and the ids of those that cannot be read. */
+  async list(
+    fields: Fields<'list-snapshots'>,
+  ): Promise<{ readonly snapshots: readonly Snapshot[]; readonly unreadable: readonly string[] }> {
     const snapshots: Snapshot[] = []
     let rest = ''
     let sizeBytes = 0
-    await this.#read({ kind: 'list-snapshots', ...fields }, (chunk) => {
+    const answer = await this.#read({ kind: 'list-snapshots', ...fields }, (chunk) => {
       sizeBytes += chunk.length
       if (sizeBytes > MAX_LIST_BYTES)
         throw new CodedError(
@@ -69,7 +71,7 @@ export class BackupCommands {
       rest = lines.pop() ?? ''
       snapshots.push(...lines.flatMap((line) => parseSnapshot(parseLine(line)) ?? []))
     })
-    return snapshots
+    return { snapshots, unreadable: parseIds(answer ?? []) }
   }
 
   async storeVolumes(fields: Fields<'store-volumes'>): Promise<StoredVolumes> {
@@ -110,9 +112,7 @@ export class BackupCommands {
   async ids(
     command: BackupCommandOf<'list-locks' | 'list-keys' | 'list-broken-snapshots'>,
   ): Promise<readonly string[]> {
-    const ids = await this.#call(command)
-    if (!Array.isArray(ids) || ids.length > MAX_IDS || !ids.every(isId)) throw malformed()
-    return ids
+    return parseIds(await this.#call(command))
   }
 
   async anonymousVolumes(): Promise<readonly AnonymousVolume[]> {
@@ -129,14 +129,20 @@ export class BackupCommands {
     return this.#commands.call(this.#nodeId, command, this.#signal)
   }
 
-  #read(command: BackupCommand, take: (chunk: Buffer) => void): Promise<void> {
+  #read(command: BackupCommand, take: (chunk: Buffer) => void): Promise<unknown> {
     return this.#commands.during(this.#nodeId, command, this.#signal, async ({ tunnel, expect }) => {
       const read = async (): Promise<void> => {
         for await (const chunk of tunnel.iterator({ destroyOnReturn: false })) take(chunk as Buffer)
       }
-      await Promise.all([expect('done'), read()])
+      const [done] = await Promise.all([expect('done'), read()])
+      return done.result
     })
   }
+}
+
+function parseIds(ids: unknown): readonly string[] {
+  if (!Array.isArray(ids) || ids.length > MAX_IDS || !ids.every(isId)) throw malformed()
+  return ids
 }
 
 function parseStored(value: unknown): StoredSnapshot {

@@ -54,7 +54,7 @@ export function backupProblems(view: StoreView, nowMs: number): readonly Problem
     const dueMs = timing && nowMs - lastMs > OVERDUE_MS ? nextDueMs(timing, lastMs) : undefined
     return dueMs !== undefined && nowMs - dueMs > OVERDUE_MS ? formatTime(dueMs) : undefined
   }
-  const clusterMissedAt = missedAt(stateStoredAt ?? loss?.at)
+  const clusterMissedAt = missedAt(stateStoredAt ?? damageOf(repository)?.at ?? loss?.at)
   const ofVolumes = view.list('volume').flatMap((volume): readonly ProblemJson[] => {
     const { id, spec, meta } = volume
     const { stored, failure, isLost } = backupOf(whole, volume) ?? {}

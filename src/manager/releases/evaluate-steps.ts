@@ -205,6 +205,7 @@ export function inState(
     taskId: _task,
     timedOut: _timedOut,
     mayBeMigrating: _migrating,
+    hasFailedPreStart: _preStart,
     awaitedListener: _listener,
     ...step
   }: ReleaseStep,

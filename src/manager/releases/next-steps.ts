@@ -66,7 +66,11 @@ export function nextSteps(
     if (hooks.kind === 'failed' && current && isReturning(view, current.id))
       return inState(step, 'waiting', `${hooks.reason}; waiting for the service to start again`)
     if (hooks.kind === 'waiting' || hooks.kind === 'failed')
-      return { ...inState(step, hooks.kind, hooks.reason), ...hooks.ids }
+      return {
+        ...inState(step, hooks.kind, hooks.reason),
+        ...hooks.ids,
+        ...(hooks.kind === 'failed' && { hasFailedPreStart: true }),
+      }
     const migrates = hooks.kind === 'next' || startsMigration(view, release, step)
     if (earlier && migrates) return inState(step, earlier.state, earlier.reason)
     const forBackup = migrates ? awaitingBackup(view, release, step, context.nowMs) : undefined

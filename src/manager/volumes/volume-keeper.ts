@@ -3,13 +3,16 @@
 // and RESTORES.
 
 import { setMaxListeners } from 'node:events'
+import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import type { Repository } from '../../api/objects.ts'
 import type { TransferJson } from '../../api/volumes/json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import { recordDamage } from '../store/record-damage.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { hasEnded, isDown, isLive } from '../tasks/slots.ts'
 import { usesFolder } from '../tasks/stored-folders.ts'
@@ -94,6 +97,11 @@ export class VolumeKeeper implements Controller {
 
   isBusy(volumeId: string): boolean {
     return this.#running.has(volumeId)
+  }
+
+  /** For a request that has met damage. Its caller may have no right to change the repository's record. */
+  async reportDamage(before: Repository, message: string): Promise<void> {
+    await recordDamage(this.#options, before, repositoryError('REPOSITORY_DAMAGED', message))
   }
 
   transferOf(volumeId: string): TransferJson | undefined {

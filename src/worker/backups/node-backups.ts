@@ -48,6 +48,9 @@ export interface NodeBackups {
   trimLocalCopies(command: BackupCommandOf<'trim-local-copies'>): Promise<void>
 }
 
+/** The ids must fit into one message. */
+const MAX_UNREADABLE = 1_000
+
 type Handlers = {
   readonly [K in BackupCommand['kind']]: (
     backups: NodeBackups,
@@ -61,7 +64,12 @@ const HANDLERS: Handlers = {
   'open-repository': (backups, command, signal) => backups.open(command, signal),
   'probe-repository': (backups, command, signal) => backups.probe(command, signal),
   'list-snapshots': async (backups, command, signal, tunnel) => {
-    for (const snapshot of await backups.list(command, signal)) tunnel.write(`${JSON.stringify(snapshot)}\n`)
+    let unreadable: readonly string[] = []
+    const listed = await backups.list(command, signal, (ids) => {
+      unreadable = ids.slice(0, MAX_UNREADABLE)
+    })
+    for (const snapshot of listed) tunnel.write(`${JSON.stringify(snapshot)}\n`)
+    return unreadable
   },
   'store-volumes': (backups, command, signal) => backups.storeVolumes(command, signal),
   'store-files': (backups, command, signal, tunnel) => backups.storeFiles(command, tunnel, signal),

@@ -27,7 +27,7 @@ import {
   readSnapshots,
   removeUnreadable,
   snapshotsWith,
-  unreadableAmong,
+  tryReading,
 } from './restic-snapshots.ts'
 import { restoreReadable } from './restore-readable.ts'
 
@@ -116,22 +116,31 @@ export class ResticRepository {
     )
   }
 
-  /** Leaves out the snapshots that are unreadable. @param onUnreadable gets their ids if there are any, which costs two starts of restic */
-  list(
+  /** Leaves out the snapshots that are unreadable. @param onUnreadable gets their ids if there are any */
+  async list(
     { repository }: BackupCommandOf<'list-snapshots'>,
     signal: AbortSignal,
     onUnreadable?: (ids: readonly string[]) => void,
   ): Promise<readonly ListedSnapshot[]> {
-    return this.#restic.withSharedCache(repository, signal, async (given) => {
+    const { listed, others } = await this.#restic.withSharedCache(repository, signal, async (given) => {
       const session = this.#restic.session(repository, given, signal)
-      const listed = await snapshotsWith(session, [FORMAT_TAG])
-      if (!onUnreadable) return listed
-      const known = new Set(listed.map(({ id }) => id))
-      const others = (await session.ids('snapshots')).filter((id) => !known.has(id))
-      const unreadable = await unreadableAmong(session, others)
-      if (unreadable.length > 0) onUnreadable(unreadable)
-      return listed
+      let hasSkipped = false
+      const found = await snapshotsWith(session, [FORMAT_TAG], () => {
+        hasSkipped = true
+      })
+      const known = new Set(found.map(({ id }) => id))
+      return {
+        listed: found,
+        others: hasSkipped ? (await session.ids('snapshots')).filter((id) => !known.has(id)) : [],
+      }
     })
+    if (others.length === 0) return listed
+    // Only the store's own file counts, not a damaged copy in the cache.
+    const { readable, unreadable } = await this.#restic.withEmptyCache(repository, signal, (given) =>
+      tryReading(this.#restic.session(repository, given, signal), others),
+    )
+    if (unreadable.length > 0) onUnreadable?.(unreadable)
+    return [...listed, ...readable.filter(({ tags }) => tags?.includes(FORMAT_TAG))]
   }
 
   /** Succeeds only for a complete snapshot, unless it `allowsGaps`. */

@@ -74,7 +74,7 @@ export class ResticRunner {
     return {
       repository,
       run: (call) => this.run(given, call, signal),
-      output: (args) => this.output(repository, given, args, signal),
+      output: (args, onSkipped) => this.output(repository, given, args, signal, onSkipped),
       delete: (call) => this.delete(repository, given, call, signal),
       move: (from, to) => moveStoredFile(repository, { from, to }, { ...given, clock: this.#options.clock, signal }),
       ids: (kind) => this.ids(repository, given, kind, signal),
@@ -124,6 +124,7 @@ export class ResticRunner {
     given: ResticAccess,
     args: readonly string[],
     signal: AbortSignal,
+    onSkipped?: () => void,
   ): Promise<string> {
     const chunks: Buffer[] = []
     let sizeBytes = 0
@@ -147,6 +148,7 @@ export class ResticRunner {
     const isGone = (line: string): boolean => /^(SNAPSHOT_MISSING|REPOSITORY_DAMAGED)$/.test(causeIn([line])?.[0] ?? '')
     if (skipped.some((line) => line.startsWith('could not load snapshots') || !isGone(line)))
       throw resticFailure(end, access)
+    if (skipped.length > 0) onSkipped?.()
     return Buffer.concat(chunks).toString()
   }
 

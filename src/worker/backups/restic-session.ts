@@ -11,8 +11,8 @@ export interface ResticSession {
   readonly repository: KnownRepository
   /** Resolves also if restic fails. */
   run(call: ResticCall): Promise<ResticEnd>
-  /** The output of a command that only reads. */
-  output(args: readonly string[]): Promise<string>
+  /** The output of a command that only reads. @param onSkipped is called if restic has left out a snapshot */
+  output(args: readonly string[], onSkipped?: () => void): Promise<string>
   /** Runs a command that takes an exclusive lock and deletes files. */
   delete(call: ResticCall): Promise<void>
   /** Moves a file within the repository's folder, without restic. */

@@ -15,15 +15,20 @@ import type { ResticSession } from './restic-session.ts'
 const BATCH = { ids: 1_000, atOnce: 4 }
 const FIRST_VERSION_THAT_REMOVES_UNREADABLE = '0.20.0'
 
-/** The readable snapshots that have all of these tags, the oldest first. While all are readable, this starts restic once. */
+/**
+ * The readable snapshots that have all of these tags, the oldest first. While all are readable, this starts restic once.
+ * @param onSkipped is called if restic could not read a snapshot, whatever its tags
+ */
 export async function snapshotsWith(
   session: ResticSession,
   tags: readonly string[],
+  onSkipped?: () => void,
 ): Promise<readonly ListedSnapshot[]> {
   try {
-    return await load(session, [`--tag=${tags.join(',')}`])
+    return await load(session, [`--tag=${tags.join(',')}`], onSkipped)
   } catch (error) {
     if (!mayBeOneSnapshot(error)) throw error
+    onSkipped?.()
     const readable = await readSnapshots(session, await session.ids('snapshots'))
     return readable.filter((one) => tags.every((tag) => one.tags?.includes(tag)))
   }
@@ -44,11 +49,18 @@ export async function readSnapshots(
 
 /** Those of the snapshots whose files are in the store, but cannot be read. */
 export async function unreadableAmong(session: ResticSession, ids: readonly string[]): Promise<readonly string[]> {
-  const readable = new Set((await readSnapshots(session, ids)).map(({ id }) => id))
-  return storedAmong(
-    session,
-    ids.filter((id) => !readable.has(id)),
-  )
+  return (await tryReading(session, ids)).unreadable
+}
+
+/** A snapshot that the store no longer has is in neither list. */
+export async function tryReading(
+  session: ResticSession,
+  ids: readonly string[],
+): Promise<{ readonly readable: readonly ListedSnapshot[]; readonly unreadable: readonly string[] }> {
+  const readable = await readSnapshots(session, ids)
+  const read = new Set(readable.map(({ id }) => id))
+  const others = ids.filter((id) => !read.has(id))
+  return { readable, unreadable: await storedAmong(session, others) }
 }
 
 /** Succeeds only if all are gone, also the unreadable ones. */
@@ -110,8 +122,12 @@ async function readAround(session: ResticSession, ids: readonly string[]): Promi
   }
 }
 
-async function load(session: ResticSession, filter: readonly string[]): Promise<readonly ListedSnapshot[]> {
-  const text = await session.output(['snapshots', '--json', ...filter])
+async function load(
+  session: ResticSession,
+  filter: readonly string[],
+  onSkipped?: () => void,
+): Promise<readonly ListedSnapshot[]> {
+  const text = await session.output(['snapshots', '--json', ...filter], onSkipped)
   return (jsonIn(text, '[') as readonly ListedSnapshot[]).map(({ id, time, tags }) => ({ id, time, tags }))
 }
 

@@ -62,6 +62,7 @@ export class RestoreCluster extends NodeCommands {
   storesStates = true
   readonly #machines = new Map<string, Machine>()
   readonly #snapshots: (ListedSnapshot & { readonly writes: readonly Write[] })[] = []
+  readonly #missing = new Map<string, 'unreadable' | 'gone'>()
   #runs = 0
   readonly #leadership = new LeaderLoops(() => this.#createLoops())
   #loops!: Pick<MaintenanceContext, 'links' | 'surveyor' | 'keeper'>
@@ -140,6 +141,11 @@ export class RestoreCluster extends NodeCommands {
     const tags = [...last.tags.filter((tag) => tag !== 'kind=volume'), 'kind=marked-volume', 'mark=inconsistent']
     const time = formatTime(Date.parse(last.time) - earlierMs)
     this.#snapshots.push({ ...last, time, tags, id: createHash('sha256').update(last.id).digest('hex') })
+  }
+
+  /** Takes a snapshot out of the listings. */
+  lose(id: string, how: 'unreadable' | 'gone'): void {
+    this.#missing.set(id, how)
   }
 
   /** Adds a mark to the data of all volumes but the kept ones, in the form `mark@node`. */
@@ -236,7 +242,8 @@ export class RestoreCluster extends NodeCommands {
     await unlessAborted(Promise.resolve(this.before(nodeId, command)), signal)
     if (this.c.store.get('node', nodeId)?.status.state !== 'ready')
       throw new CodedError('NODE_UNREACHABLE', 'it is away')
-    const lines = command.kind === 'list-snapshots' ? this.#snapshots.map((one) => `${JSON.stringify(one)}\n`) : []
+    const listed = this.#snapshots.filter(({ id }) => !this.#missing.has(id))
+    const lines = command.kind === 'list-snapshots' ? listed.map((one) => `${JSON.stringify(one)}\n`) : []
     const tunnel = Object.assign(new PassThrough().end(lines.join('')), {
       sendNote: () => {},
       nextNote: async () => ({}),
@@ -246,14 +253,15 @@ export class RestoreCluster extends NodeCommands {
         ? await this.#download(nodeId, command, signal)
         : command.kind === 'store-volumes'
           ? this.#storeReplaced(nodeId, command)
-          : command.kind !== 'list-snapshots' &&
-            (await applyVolumeCommand(
-              this.disk(nodeId),
-              command as VolumeCommand,
-              tunnel as unknown as Tunnel,
-              tunnel,
-              signal,
-            ))
+          : command.kind === 'list-snapshots'
+            ? [...this.#missing].flatMap(([id, how]) => (how === 'unreadable' ? id : []))
+            : await applyVolumeCommand(
+                this.disk(nodeId),
+                command as VolumeCommand,
+                tunnel as unknown as Tunnel,
+                tunnel,
+                signal,
+              )
     return talk({ tunnel, expect: async () => ({ kind: 'done', result }) } as unknown as OpenCommand)
   }
 

@@ -14,6 +14,7 @@ const idOf = (text: string): string => createHash('sha256').update(text).digest(
 export class ScriptedNodes extends NodeCommands {
   readonly sent: { readonly nodeId: string; readonly command: NodeCommand }[] = []
   readonly snapshots: ListedSnapshot[] = []
+  readonly unreadable: string[] = []
   /** the names of the volumes that get a marked snapshot */
   readonly inconsistent = new Set<string>()
   /** runs before each command, which fails if this throws */
@@ -49,6 +50,7 @@ export class ScriptedNodes extends NodeCommands {
       const { access, addedPassword } = command
       return { id: idOf(access.address), isNew: true, keyId: addedPassword && idOf(addedPassword) }
     }
+    if (command.kind === 'list-snapshots') return this.unreadable
     if (command.kind === 'list-anonymous-volumes') return []
     if (command.kind !== 'store-volumes') return undefined
     const snapshots = command.volumes.map(({ identity }): StoredSnapshot | FailedVolume => {

@@ -76,8 +76,13 @@ export class SimulatedBackups implements NodeBackups {
     return this.#reach(repository, signal)
   }
 
-  async list(command: BackupCommandOf<'list-snapshots'>, signal: AbortSignal): Promise<readonly ListedSnapshot[]> {
+  async list(
+    command: BackupCommandOf<'list-snapshots'>,
+    signal: AbortSignal,
+    onUnreadable?: (ids: readonly string[]) => void,
+  ): Promise<readonly ListedSnapshot[]> {
     await this.#reach(command.repository, signal)
+    if (this.#repository.unreadable.size > 0) onUnreadable?.([...this.#repository.unreadable])
     return [...this.#repository.snapshots.values()].map(({ id, time, tags }) => ({ id, time, tags }))
   }
 

@@ -55,8 +55,27 @@ export const BACKUP_SCENARIOS = {
     await expectLive()
     client.observers.delete(observer)
     checkRun(stage, migratedMs)
+    await repairLastSnapshot(stage)
     await ask('backup off', removeRepository)
   },
+}
+
+/** A damaged last snapshot is no loss, and nothing is left of it after `backup repair --forget`. */
+async function repairLastSnapshot(stage: Stage): Promise<void> {
+  const expectEnd = (earlierId?: string): Promise<void> =>
+    stage.expect('backups keep their promises', 'the run ends', TIMEOUT_MS, () => {
+      const run = repositoryOf(stage.view)?.run
+      return Boolean(run?.endedAt) && run?.id !== earlierId
+    })
+  await expectEnd()
+  const [snapshotId = ''] = stage.view.volumesNamed('orders').flatMap(({ backup }) => backup?.stored?.snapshotId ?? [])
+  const earlierId = repositoryOf(stage.view)?.run?.id
+  stage.cluster.repository.rot(snapshotId)
+  const perform: Operation['perform'] = (context) => requestRun(context, { forgets: true })
+  await stage.ask({ text: 'backup repair --forget', scope: { kind: 'other' }, perform })
+  await expectEnd(earlierId)
+  const { loss, damage } = repositoryOf(stage.view) ?? {}
+  if (loss ?? damage) throw broken(`a repair has left a problem: ${(loss ?? damage)?.message}`)
 }
 
 /** No migration starts or ends between the first of the snapshots that count and the state. */

@@ -30,9 +30,8 @@ t.teardown(() => rmSync(root, { recursive: true }))
 const folder = (): string => mkdtempSync(join(root, 'x'))
 const { signal } = new AbortController()
 
-/** Each has an empty cache, which cannot hide the damage. */
-function driver(): ResticRepository {
-  const cache = folder()
+/** By default, each has an empty cache, which cannot hide the damage. */
+function driver(cache = folder()): ResticRepository {
   const options = { runDirectory: folder(), clock: new SystemClock(), random: new SystemRandom() }
   return new ResticRepository({ ...options, cacheDirectory: async () => cache })
 }
@@ -80,6 +79,18 @@ async function withDamage(t: Test): Promise<void> {
   t.same(readdirSync(fileOf('')).sort(), [whole, ...later].sort())
   await t.resolves(check())
 }
+
+t.test('a damaged copy in the cache makes no snapshot unreadable', { timeout: 600_000 }, async (t) => {
+  const { repository, ids } = await filledRepository(2)
+  const cache = folder()
+  const cached = driver(cache)
+  const unreadable: string[] = []
+  const list = () => cached.list({ kind: 'list-snapshots', repository }, signal, (found) => unreadable.push(...found))
+  await list()
+  const copy = readdirSync(cache, { recursive: true, encoding: 'utf8' }).find((path) => path.endsWith(ids[1]!))!
+  writeFileSync(join(cache, copy), readFileSync(join(cache, copy)).fill(0, 50, 60))
+  t.same([(await list()).map(({ id }) => id), unreadable], [ids, []])
+})
 
 t.setTimeout(3_600_000)
 for (const [name, script] of [['a strict restic', strict('$lost')], ...sampler(t)(RESTICS)])

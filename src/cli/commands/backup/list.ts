@@ -1,12 +1,14 @@
 // `swarmctl backup ls` lists the snapshots in the repository.
 
-import type { SnapshotJson } from '../../../api/backups/json.ts'
+import type { SnapshotJson, UnreadableJson } from '../../../api/backups/json.ts'
 import { otherClustersText } from '../../../api/backups/other-clusters.ts'
+import { unreadableText } from '../../../api/backups/unreadable-text.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Command, Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, quietFlag } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { printListing, row } from '../../output/listing.ts'
 import { askBackups } from './ask-backups.ts'
 import { clusterFlag, clusterOf } from './cluster-flag.ts'
@@ -17,8 +19,10 @@ const ID_LENGTH = 8
 async function list(context: Context, flags: Flags, [name = '']: readonly string[]): Promise<void> {
   const cluster = clusterOf(flags)
   const isForScript = flags.on('quiet') || flags.changed('format')
-  const query = { name, ...((cluster || !isForScript) && { others: 'true' }) }
-  const all = await askBackups<readonly SnapshotJson[]>(context, 'GET', 'snapshots', { query })
+  const query = { name, unreadable: 'true', ...((cluster || !isForScript) && { others: 'true' }) }
+  const answer = await askBackups<readonly (SnapshotJson | UnreadableJson)[]>(context, 'GET', 'snapshots', { query })
+  const all = answer.filter((one) => one.Kind !== 'unreadable')
+  const unreadable = answer.flatMap(({ ID, Kind }) => (Kind === 'unreadable' ? ID : []))
   const snapshots = all.filter(({ Cluster = '' }) => Cluster === cluster)
   const others = otherClustersText(all)
   if (cluster && snapshots.length === 0) {
@@ -45,6 +49,10 @@ async function list(context: Context, flags: Flags, [name = '']: readonly string
   })
   if (name !== '' && snapshots.length === 0)
     context.stderr.write(`No snapshot belongs to a stack or volume named ${JSON.stringify(name)}.\n`)
+  if (unreadable.length > 0)
+    context.stderr.write(
+      `WARNING: the list leaves out ${unreadableText(unreadable)}: an admin can run \`${PROGRAM} backup repair\`.\n`,
+    )
   if (others && !cluster) context.stderr.write(`${others}\n`)
 }
 

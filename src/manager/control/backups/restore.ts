@@ -3,6 +3,7 @@
 import { otherClustersText } from '../../../api/backups/other-clusters.ts'
 import type { RestoreJson, RestoreRequest, RestoreStopJson } from '../../../api/backups/restore-json.ts'
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
+import { unreadableDamage, unreadableText } from '../../../api/backups/unreadable-text.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
@@ -17,10 +18,12 @@ import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import { chooseSnapshots, isNamed, labelOf, type Wanted } from '../../backups/choose-snapshots.ts'
+import { halfDoneNotes } from '../../backups/half-done-migration.ts'
 import { listWithRelatives } from '../../backups/list-snapshots.ts'
 import { type Match, stacksOf, type VolumeSnapshot } from '../../backups/match-snapshots.ts'
 import { migratedSince } from '../../backups/migrated-since.ts'
-import { requireRepository } from '../../backups/repository.ts'
+import { type Gaps, gapNotes, lastSnapshots } from '../../backups/missing-snapshots.ts'
+import { damageOf, requireRepository } from '../../backups/repository.ts'
 import { runNotes } from '../../backups/run-notes.ts'
 import { ageMs } from '../../loop/waits.ts'
 import { settingViolations } from '../../rbac/rules/label-rules.ts'
@@ -71,7 +74,11 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
     requireLevel(view.cluster(), LEVELS.bindBackups, `a restore with ${request.Only ? '--only' : '--cluster'}`)
   if (request.Cluster && rights.role !== 'admin')
     throw new CodedError('FORBIDDEN', "only an admin may restore another cluster's snapshots")
-  const { own, ofOthers } = await listWithRelatives({ ...context, view }, requireRepository(view))
+  const repository = requireRepository(view)
+  const last: Gaps['last'] = asked.cluster ? new Map() : lastSnapshots(view)
+  const { own, ofOthers, unreadable } = await listWithRelatives({ ...context, view }, repository)
+  if (unreadable.length > 0 && !damageOf(repository))
+    await context.keeper.reportDamage(repository, unreadableDamage(unreadable))
   const listed = asked.cluster ? ofCluster(view, ofOthers, asked.cluster) : own
   // The id of a state stands for the end of its run.
   const state = listed.find(
@@ -83,13 +90,18 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
   )
   const wanted = state ? { ...asked, idPrefix: '' } : asked
   const snapshots = listed.filter(({ kind, number }) => kind !== 'volume' || number <= (state?.number ?? Infinity))
+  const gaps = { last, listed, unreadable, untilMs: state?.timeMs ?? asked.untilMs }
   const planNow = (): Plan => {
     try {
-      return planRestore({ ...context, view }, snapshots, wanted, request)
+      return planRestore({ ...context, view }, snapshots, wanted, request, gaps)
     } catch (error) {
-      if (errorCode(error) !== 'NO_SUCH_OBJECT' || asked.cluster || rights.role !== 'admin') throw error
-      const others = otherClustersText(otherSnapshotsJson(view, ofOthers, asked.name))
-      throw others ? new CodedError('NO_SUCH_OBJECT', `${errorMessage(error)}\n${others}`) : error
+      if (errorCode(error) !== 'NO_SUCH_OBJECT') throw error
+      const showsOthers = !asked.cluster && rights.role === 'admin'
+      const hints = [
+        unreadable.length > 0 ? `The repository also has ${unreadableText(unreadable)}.` : '',
+        showsOthers ? otherClustersText(otherSnapshotsJson(view, ofOthers, asked.name)) : '',
+      ].filter(Boolean)
+      throw hints.length > 0 ? new CodedError('NO_SUCH_OBJECT', [errorMessage(error), ...hints].join('\n')) : error
     }
   }
   let plan = planNow()
@@ -211,6 +223,7 @@ function planRestore(
   listed: readonly Snapshot[],
   wanted: Wanted,
   { To = '', Force, Agreed, Partial }: RestoreRequest,
+  gaps: Gaps,
 ): Plan {
   const { view, clock, objectId, rights = ADMIN } = context
   const all = listed.filter((snapshot) => snapshot.kind === 'volume')
@@ -225,7 +238,16 @@ function planRestore(
   const ofTargets = To
     ? []
     : choice.matches.flatMap((match) => [newerDataNote(view, match), migrationNote(view, match)].flat())
-  const notes = [...runNotes(view, listed, choice), ...choice.notes, ...new Set(ofTargets)]
+  const ofGaps = wanted.idPrefix === '' ? gapNotes(view, choice.matches, gaps) : []
+  const ofMigrations = wanted.cluster
+    ? []
+    : choice.matches.flatMap(({ snapshot, volume }) => halfDoneNotes(view, snapshot, volume))
+  const notes = [
+    ...ofGaps,
+    ...runNotes(view, listed, choice),
+    ...choice.notes,
+    ...new Set([...ofMigrations, ...ofTargets]),
+  ]
   if (choice.matches.length > MAX_VOLUMES)
     throw refusal(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,

@@ -1,6 +1,6 @@
 // Lists the snapshots for `swarmctl backup ls`.
 
-import type { SnapshotJson } from '../../../api/backups/json.ts'
+import type { SnapshotJson, UnreadableJson } from '../../../api/backups/json.ts'
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
@@ -23,13 +23,16 @@ export async function snapshotsJson(
   context: MaintenanceContext,
   name: string,
   withOthers = false,
-): Promise<readonly SnapshotJson[]> {
+): Promise<{ readonly snapshots: readonly SnapshotJson[]; readonly unreadable: readonly UnreadableJson[] }> {
   const { rights = ADMIN } = context
   const view = wholeView(context.view)
-  const { own, ofOthers } = await listWithRelatives({ ...context, view }, requireRepository(view))
+  const { own, ofOthers, unreadable } = await listWithRelatives({ ...context, view }, requireRepository(view))
   const readable = own.filter((snapshot) => mayReadSnapshot(rights, snapshot))
   const others = withOthers && rights.role === 'admin' ? otherSnapshotsJson(view, ofOthers, name) : []
-  return [...named(view, readable, name).map(snapshotJson), ...others]
+  return {
+    snapshots: [...named(view, readable, name).map(snapshotJson), ...others],
+    unreadable: unreadable.map((ID) => ({ ID, Kind: 'unreadable' })),
+  }
 }
 
 export function otherSnapshotsJson(view: StoreView, all: readonly Snapshot[], name: string): readonly SnapshotJson[] {

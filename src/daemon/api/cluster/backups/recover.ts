@@ -8,10 +8,10 @@ import type { StoredImage } from '../../../../api/backups/recovery.ts'
 import type { KnownRepository, RepositoryAccess } from '../../../../api/backups/repository-access.ts'
 import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
 import { earlierPasswords, newStateKeys } from '../../../../api/backups/state-keys.ts'
+import { unreadableDamage, unreadableText } from '../../../../api/backups/unreadable-text.ts'
 import { IMAGE_FILE } from '../../../../api/messages/backup-commands.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
-import { countText } from '../../../../lib/text/count-text.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
 import { formatTime } from '../../../../lib/time/clock.ts'
 import { recoveredState } from '../../../../manager/backups/recovered-state.ts'
@@ -47,7 +47,6 @@ export interface RecoverOptions {
 
 const PASSWORD_BYTES = 32
 const MAX_NAMED_VOLUMES = 10
-const MAX_NAMED_SNAPSHOTS = 10
 const OWN_DESCRIPTION = { everyMs: 100, withinMs: 30_000 } as const
 /** After these errors the next image would fail too, and a repeated request may succeed. */
 const INTERRUPTIONS: ReadonlySet<string> = new Set(['REPOSITORY_UNREACHABLE', 'ENGINE_UNAVAILABLE'])
@@ -132,14 +131,8 @@ async function createCluster(options: RecoverOptions, repository: KnownRepositor
     damage ??= errorMessage(error)
   }
   const onUnreadable = (ids: readonly string[]): void => {
-    const names = someOf(
-      ids.map((id) => id.slice(0, 8)),
-      MAX_NAMED_SNAPSHOTS,
-    )
-    damage = `${countText(ids.length, 'snapshot')} cannot be read (${names}): run "swarmctl backup repair"`
-    warn(
-      `skipped ${countText(ids.length, 'unreadable snapshot')} (${names}), so the newest state or data may be missing`,
-    )
+    damage = unreadableDamage(ids)
+    warn(`skipped ${unreadableText(ids)}, so the newest state or data may be missing`)
   }
   const listed = (await restic.list({ kind: 'list-snapshots', repository }, signal, onUnreadable)).flatMap(
     (one) => parseSnapshot(one) ?? [],

@@ -114,12 +114,17 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
         ...WITH_RESTIC,
         action: 'deploy',
         purpose:
-          'Lists the snapshots, or those of the stack or volume `name`. For an admin, `others=1` adds other clusters.',
+          'Lists the snapshots, or those of the stack or volume `name`. For an admin, `others=1` adds other clusters. `unreadable=1` adds `{ ID, Kind: "unreadable" }` for each damaged one.',
         answer: 'SnapshotJson[]',
       },
       async (call, state) => {
         const context = maintenanceOf(server, state, call)
-        sendJson(call, 200, await snapshotsJson(context, parameter(call, 'name'), flagParameter(call, 'others')))
+        const { snapshots, unreadable } = await snapshotsJson(
+          context,
+          parameter(call, 'name'),
+          flagParameter(call, 'others'),
+        )
+        sendJson(call, 200, [...snapshots, ...(flagParameter(call, 'unreadable') ? unreadable : [])])
       },
     ),
   ]
