@@ -132,15 +132,18 @@ t.test('a run waits for all steps of a release that has begun, but not for its n
   t.ok(tookMs > 13_000 && tookMs < 20_000, `${tookMs} ms`)
 })
 
-t.test('no other volume comes between those of a stack, and a retry reads the whole stack', async (t) => {
-  const { cluster, nodes, add, run, backUp } = await start(t, 0)
-  await add('b', 'wiki')
-  nodes.before = (_, command) => {
-    if (command.kind === 'store-volumes' && command.volumes[0]?.source.name === 'm' && run().retries === 0)
-      throw new CodedError('HOOK_FAILED', 'the hook has failed')
-  }
-  await backUp()
-  await cluster.clock.advance(2 * MINUTE_MS)
-  t.match(run(), { cause: 'retry', hasFailed: false })
-  t.same(nodes.stores, ['n1 a', 'n1 m', 'n1 z', 'n1 b', 'n1 a', 'n1 m', 'n1 z'])
-})
+t.test(
+  'no other volume comes between those of a stack, and a retry reads the whole stack, the failed one first',
+  async (t) => {
+    const { cluster, nodes, add, run, backUp } = await start(t, 0)
+    await add('b', 'wiki')
+    nodes.before = (_, command) => {
+      if (command.kind === 'store-volumes' && command.volumes[0]?.source.name === 'm' && run().retries === 0)
+        throw new CodedError('HOOK_FAILED', 'the hook has failed')
+    }
+    await backUp()
+    await cluster.clock.advance(2 * MINUTE_MS)
+    t.match(run(), { cause: 'retry', hasFailed: false })
+    t.same(nodes.stores, ['n1 a', 'n1 m', 'n1 z', 'n1 b', 'n1 m', 'n1 a', 'n1 z'])
+  },
+)

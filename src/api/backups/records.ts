@@ -99,7 +99,7 @@ export interface BackupRun {
   readonly id: string
   /** Orders the snapshots without a clock: it is above the numbers of all earlier runs. 0 until the run has read the repository. */
   readonly number: number
-  /** A `retry` follows a failed run. It stores the volumes that have failed, each with the others of its stack. */
+  /** A `retry` follows a failed run. It stores the volumes that have failed, and if that succeeds, the others of their stacks. */
   readonly cause: 'user' | 'schedule' | 'retry'
   /** how many runs in a row have failed since the last one that a user or the schedule started */
   readonly retries: number
@@ -127,7 +127,7 @@ export interface StackRead {
   readonly stack: string
   /** how often the run has begun to read them; 0 while it waits for a migration */
   readonly count: number
-  /** the store's index when it last began; an earlier snapshot of a volume does not count */
+  /** A snapshot from before this index of the store does not count. 0 as long as `fromIndex` is enough. */
   readonly index: number
   /** All stacks that use the volumes. Their releases begin no migration for `holdMs` after `heldAt`, or until the state is stored. */
   readonly heldStacks: readonly string[]

@@ -31,6 +31,7 @@ export async function imagesStep(context: StepContext): Promise<string> {
   )
   const listed = repository.images?.length ? await listSnapshots(context, repository) : []
   const ids = new Set(listed.map(({ id }) => id))
+  const ofThisRun = new Set(listed.filter(({ runId }) => runId === context.run.id).map(({ id }) => id))
   const earlier = (repository.images ?? []).filter(({ snapshotId }) => ids.has(snapshotId))
   const mayBeDamaged = context.run.repair !== undefined || repository.damage?.isRemoved === true
   const images: StoredImage[] = []
@@ -43,7 +44,7 @@ export async function imagesStep(context: StepContext): Promise<string> {
       if (images.length === MAX_IMAGES) throw new CodedError('RESOURCE_EXHAUSTED', `the limit is ${MAX_IMAGES} images`)
       const known = choice.sources.length === 0 ? former : reused(choice, [...(mayBeDamaged ? [] : earlier), ...images])
       images.push(known ?? (await store(context, choice)))
-      if (!known) added++
+      if (!known || (known === former && ofThisRun.has(known.snapshotId))) added++
     } catch (error) {
       if (signal.aborted || !(error instanceof CodedError)) throw error
       failures.push(`${choice.name}: ${errorMessage(error)}`)

@@ -13,14 +13,18 @@ import { recordedStacks } from '../volumes/records/volume-users.ts'
  */
 export function migratedSince(view: StoreView, volume: Volume, index: number): string | undefined {
   for (const stack of new Set(recordedStacks(volume).filter(Boolean))) {
-    for (const release of view.releasesOf(stack)) {
-      const name = migrationOf(view, release, index)
-      if (name) return name
-    }
-    const migration = view.servicesOfStack(stack).find((service) => hasRunSince(view, service, index))
-    if (migration) return migration.spec.Name
+    const name = stackMigratedSince(view, stack, index)
+    if (name) return name
   }
   return undefined
+}
+
+export function stackMigratedSince(view: StoreView, stack: string, index: number): string | undefined {
+  for (const release of view.releasesOf(stack)) {
+    const name = migrationOf(view, release, index)
+    if (name) return name
+  }
+  return view.servicesOfStack(stack).find((service) => hasRunSince(view, service, index))?.spec.Name
 }
 
 /** The job of a `pre_start` step is removed after its run, so only its release remembers it. */

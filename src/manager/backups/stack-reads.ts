@@ -9,10 +9,13 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { endOfHold } from '../tasks/backup-hold.ts'
 import { recordedStacks } from '../volumes/records/volume-users.ts'
+import { coverageOf } from './coverage.ts'
 import { stacksOf } from './match-snapshots.ts'
+import { stackMigratedSince } from './migrated-since.ts'
+import { backupOf } from './repository.ts'
 
 /** The first read may have to upload everything, and releases shall not wait for that. */
-const FIRST_HOLD_MS = 60_000
+export const FIRST_HOLD_MS = 60_000
 /** A later read uploads only changes, and has to succeed however often releases come. */
 const LATER_HOLD_MS = 30 * 60_000
 
@@ -24,6 +27,7 @@ export interface Batch {
   readonly nodeIds: readonly string[]
 }
 
+/** Stacks that span nodes come first, while all their nodes are free at the same time. */
 export function batchesOf(view: StoreView, volumes: readonly Volume[]): readonly Batch[] {
   const keyOf = (volume: Volume): string => stackOf(view, volume) || `/${volume.nodeId}`
   return [...groupBy(volumes, keyOf)]
@@ -33,6 +37,7 @@ export function batchesOf(view: StoreView, volumes: readonly Volume[]): readonly
       volumes: own.toSorted((a, b) => (a.sizeBytes ?? 0) - (b.sizeBytes ?? 0) || compareText(a.id, b.id)),
       nodeIds: [...new Set(own.map(({ nodeId }) => nodeId))].sort(compareText),
     }))
+    .sort((a, b) => Number(b.nodeIds.length > 1) - Number(a.nodeIds.length > 1))
 }
 
 /** A volume that several stacks use is read with one of them. Empty text: no stack. */
@@ -44,17 +49,59 @@ export function readOf({ reads }: BackupRun, stack: string): StackRead | undefin
   return reads?.find((read) => read.stack === stack)
 }
 
-/** The record of a read that begins now. */
-export function begunRead(view: StoreView, run: BackupRun, batch: Batch, nowMs: number): StackRead {
+/** The record of a read that begins now. Only after a migration does it include the volumes that a retry finds stored. */
+export function begunRead(
+  view: StoreView,
+  run: BackupRun,
+  batch: Batch,
+  isOutdated: boolean,
+  nowMs: number,
+): StackRead {
   const count = (readOf(run, batch.stack)?.count ?? 0) + 1
-  return { ...held(batch, count === 1 ? FIRST_HOLD_MS : LATER_HOLD_MS, nowMs), count, index: view.index }
+  return {
+    ...held(batch, count === 1 ? FIRST_HOLD_MS : LATER_HOLD_MS, nowMs),
+    count,
+    index: isOutdated ? view.index : 0,
+  }
 }
 
-/** The record that keeps the next release from following a migration for which the run waits; undefined if the present one does that. */
+/**
+ * The record that makes a retry read the rest of a stack, once it has stored all that had failed; undefined if that is not due. So a volume
+ * that keeps failing does not pause the others each time.
+ */
+export function widenedRead(view: StoreView, run: BackupRun, batch: Batch): StackRead | undefined {
+  const read = readOf(run, batch.stack)
+  if (run.cause !== 'retry' || !read?.count || read.index > 0) return undefined
+  const backups = batch.volumes
+    .flatMap(({ id }) => view.get('volume', id) ?? [])
+    .filter((volume) => coverageOf(view, volume).kind === 'due')
+    .map((volume) => backupOf(view, volume))
+  if (backups.some((backup) => backup?.failure)) return undefined
+  const indexes = backups.flatMap((backup) => (backup?.stored?.runId === run.id ? backup.stored.index : []))
+  return indexes.length > 0 ? { ...read, index: Math.min(...indexes) } : undefined
+}
+
+/** The record that keeps a further migration from starting while the run waits for one; undefined if the present one does that. */
 export function awaitedRead(run: BackupRun, batch: Batch, nowMs: number): StackRead | undefined {
   const read = readOf(run, batch.stack)
-  if (read && endOfHold(read, nowMs) - nowMs > FIRST_HOLD_MS / 2) return undefined
-  return { count: 0, index: 0, ...read, ...held(batch, FIRST_HOLD_MS, nowMs) }
+  const next = { count: 0, index: 0, ...read, ...held(batch, FIRST_HOLD_MS, nowMs) }
+  return read && lasts(read, nowMs) && read.heldStacks.length >= next.heldStacks.length ? undefined : next
+}
+
+/**
+ * The record during a long wait; undefined if the present one will do. It holds only a stack that migrates, whose next release has to wait
+ * for that anyway.
+ */
+export function loosenedRead(view: StoreView, read: StackRead, nowMs: number): StackRead | undefined {
+  if (read.holdMs === 0) return undefined
+  const heldStacks = read.heldStacks.filter((stack) => stackMigratedSince(view, stack, Infinity))
+  if (heldStacks.length === 0) return { ...read, holdMs: 0 }
+  if (lasts(read, nowMs) && heldStacks.length === read.heldStacks.length) return undefined
+  return { ...read, heldStacks, heldAt: formatTime(nowMs), holdMs: FIRST_HOLD_MS }
+}
+
+function lasts(read: StackRead, nowMs: number): boolean {
+  return endOfHold(read, nowMs) - nowMs > FIRST_HOLD_MS / 2
 }
 
 function held({ stack, volumes }: Batch, holdMs: number, nowMs: number): Omit<StackRead, 'count' | 'index'> {
