@@ -107,13 +107,20 @@ for (const [migrating, other] of [
   ['big', 'app'],
 ] as const) {
   t.test(`a long migration of ${migrating} does not hold ${other}, which shares its volume`, async (t) => {
-    const { cluster, states, add, release, expectRelease, request, ended } = await start(t)
+    const { cluster, states, add, release, request, ended } = await start(t)
     await add('app', 'data', 'n1', { guest: { service: 'big_web', stack: 'big' } as NonNullable<Volume['guest']> })
     await release(migrating, 5 * MINUTE_MS)
     await cluster.clock.advance(1_000)
     const id = await request()
     await cluster.clock.advance(1_000)
-    await expectRelease(other, 80_000)
+    await release(other)
+    const times = new Set<string>()
+    for (let second = 0; second < 80; second += 5) {
+      await cluster.clock.advance(5_000)
+      for (const { reason } of cluster.store.releasesOf(other).at(-1)!.steps)
+        if (reason?.includes('backup')) times.add(reason)
+    }
+    t.same([cluster.store.releasesOf(other).at(-1)?.state, times.size], ['live', 1], 'it names one time, and keeps it')
     t.match(await ended(id), { hasFailed: false })
     t.same(states, [[]])
   })

@@ -15,9 +15,13 @@ import { stackMigratedSince } from './migrated-since.ts'
 import { backupOf } from './repository.ts'
 
 /** The first read may have to upload everything, and releases shall not wait for that. */
-export const FIRST_HOLD_MS = 60_000
+const FIRST_HOLD_MS = 60_000
 /** A later read uploads only changes, and has to succeed however often releases come. */
 const LATER_HOLD_MS = 30 * 60_000
+/** how long before its end a hold is renewed */
+const RENEWAL_MS = 5_000
+/** No stack is held for another's wait or read of this length. It ends before a renewal, so the time that a release has named stays true. */
+export const LONG_MS = FIRST_HOLD_MS - 2 * RENEWAL_MS
 
 /** The volumes of one stack, or those of one node that belong to no stack. */
 export interface Batch {
@@ -101,7 +105,7 @@ export function loosenedRead(view: StoreView, read: StackRead, nowMs: number): S
 }
 
 function lasts(read: StackRead, nowMs: number): boolean {
-  return endOfHold(read, nowMs) - nowMs > FIRST_HOLD_MS / 2
+  return endOfHold(read, nowMs) - nowMs > RENEWAL_MS
 }
 
 function held({ stack, volumes }: Batch, holdMs: number, nowMs: number): Omit<StackRead, 'count' | 'index'> {

@@ -15,7 +15,7 @@ import {
   type Batch,
   batchesOf,
   begunRead,
-  FIRST_HOLD_MS,
+  LONG_MS,
   loosenedRead,
   readOf,
   stackOf,
@@ -121,8 +121,7 @@ export class VolumePasses {
       const sinceMs = earlier.get(key) ?? nowMs
       this.#waits.set(key, sinceMs)
       // Long migrations of several stacks may overlap for ever, so in the end the backup goes first.
-      if (nowMs - sinceMs >= FIRST_HOLD_MS && nowMs < this.#waitsUntilMs + MAX_WAIT_MS)
-        stalled.add(stackOf(view, volume))
+      if (nowMs - sinceMs >= LONG_MS && nowMs < this.#waitsUntilMs + MAX_WAIT_MS) stalled.add(stackOf(view, volume))
     }
     const holdsAll = areAllOutdated && this.#waits.size > 0 && stalled.size === 0
     const held = open.filter((batch) => {
@@ -175,7 +174,7 @@ export class VolumePasses {
     const { view, clock } = this.#options.context()
     const startMs = clock.nowMs()
     for (const volume of batch.volumes) if (volume.nodeId === nodeId) await this.#serve(volume, mayStore)
-    if (clock.nowMs() - startMs > FIRST_HOLD_MS) this.#slowStacks.add(batch.stack)
+    if (clock.nowMs() - startMs > LONG_MS) this.#slowStacks.add(batch.stack)
     const widened = widenedRead(view, this.#options.context().run, batch)
     if (!widened) return
     await this.#note(widened)
