@@ -28,9 +28,7 @@ export function renamedNode(view: StoreView, before: Node, next: Node): RenamedN
     const lastName = cluster.pinnedHostnames?.[key] ?? pin.name
     const holders = view.list('node').filter((node) => node.id !== before.id && isPinnedTo(pin, node))
     const wasHolder = !!old && isPinnedTo(pin, before)
-    const mark = wasHolder
-        ? keptMark(view, pin, before, holders)
-        : takenMark(pin, lastName, next, old, holders)
+    const mark = wasHolder ? keptMark(view, pin, before, holders) : takenMark(pin, lastName, next, old, holders)
     const isOurs = mark === 'own' || mark === 'borrowed'
     if (mark && (mark !== 'own' || !isSameHostname(name, pin.name))) marks[key] = mark
     const hostname = isOurs ? name : lastName
