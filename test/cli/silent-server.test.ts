@@ -47,7 +47,10 @@ const CLIENTS: readonly (readonly [string, Services, (readonly string[])?])[] = 
   ['one with two restarts', { migrate: ONCE.replace('"no"', '"on-failure:2"'), web: WEB }],
   ['a job', { migrate: `image: "ok:exit-500", deploy: {mode: replicated-job}, ${NEEDS}` }],
   ['a server with restart "no"', { migrate: `image: ok, restart: "no", ${NEEDS}` }],
-  ['the client of an unknown server', { db: `${IMPORTING}, ${CHECK}`, migrate: `${ONCE}, command: ["x://a:b@db:1"]` }],
+  [
+    'the client of an unknown server',
+    { db: `${IMPORTING}, ${CHECK}`, migrate: `${ONCE}, command: ["postgresql+pg8000://a:b@db:1"]` },
+  ],
   [
     'one that shares the first data',
     {
@@ -105,8 +108,16 @@ const SOCKET = 'volumes: ["data:/sockets"]'
 const UNAWAITED: readonly (readonly [string, string, string?])[] = [
   ['a database whose socket the client mounts', `${DATABASE}, ${SOCKET}`, SOCKET],
   ['a database that hands its socket to others', `${DATABASE}, volumes: ["data:/var/run/postgresql"]`],
-  ['a healthy worker', CHECK, 'environment: {ROLE: db, LOG: "udp://db:514", OTHER: "http://db2"}'],
-  ['a database that is told to open no port', `command: [postgres, -c, "listen_addresses="], ${CHECK}`],
+  [
+    'a healthy worker',
+    CHECK,
+    'environment: {ROLE: db, LOG: "statsd://db:8125", FROM: "file://db/migrations", OTHER: "http://db2"}',
+  ],
+  [
+    'a database that is told to open no port',
+    `command: [postgres, -c, "listen_addresses="], ${CHECK}`,
+    'environment: {URL: "postgres://db/x"}',
+  ],
   ['a database without a network', `${DATABASE}, network_mode: none`],
   ['a database in the same network namespace', DATABASE, 'network_mode: "service:db"'],
 ]

@@ -49,7 +49,11 @@ t.test('an archive is refused if a folder in it is more like the volume than its
   }
 })
 
-t.test('so is one that has other files beside that folder', async (t) => {
+t.test('one name in a folder beside others proves nothing', async (t) => {
+  await t.resolves(refuseWrongArchive(tree('de/index.html en/index.html'), tree('index.html'), 'site', 0))
+})
+
+t.test('an archive is also refused if it has other files beside that folder', async (t) => {
   for (const [archive, folder] of [
     ['pgdata/base pgdata/rows compose.yaml', 'pgdata'],
     ['shop/pgdata/base shop/pgdata/rows shop/.env', 'shop/pgdata'],

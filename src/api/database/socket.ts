@@ -10,9 +10,12 @@ const WITHOUT_PORT =
 const INIT_FOLDER = '/docker-entrypoint-initdb.d'
 const SOCKET_FOLDER = /^(\/var)?\/run\/(postgresql|mysqld)\/?$/
 
-/** Whether the server is told to open no port, hands out the usual folder of its socket, or shares another one with the client. */
-export function mayServeSocket({ Command = [], Args = [], Mounts = [] }: Container, client: Container): boolean {
-  if ([...Command, ...Args].some((word) => WITHOUT_PORT.test(word))) return true
+export function opensNoPort({ Command = [], Args = [] }: Container): boolean {
+  return [...Command, ...Args].some((word) => WITHOUT_PORT.test(word))
+}
+
+/** Whether the server hands out the usual folder of its socket, or shares another one with the client. */
+export function mayServeSocket({ Mounts = [] }: Container, client: Container): boolean {
   const sources = (client.Mounts ?? []).flatMap(({ Source }) => Source || [])
   return Mounts.some(
     ({ Source, Target = '', ReadOnly }) =>

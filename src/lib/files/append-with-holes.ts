@@ -3,7 +3,8 @@
 import { type FileHandle, writeFile } from 'node:fs/promises'
 
 const ZEROS = Buffer.alloc(256 * 1024)
-const PAGE = ZEROS.subarray(0, 4096)
+/** Each hole costs two system calls, so short runs are written out. */
+const SHORTEST_HOLE = ZEROS.subarray(0, 64 * 1024)
 
 /** @param file empty, and opened for appending */
 export async function appendWithHoles(file: FileHandle, chunks: AsyncIterable<Buffer>): Promise<void> {
@@ -17,11 +18,11 @@ export async function appendWithHoles(file: FileHandle, chunks: AsyncIterable<Bu
   }
   for await (const chunk of chunks) {
     let start = 0
-    for (let at = 0; at < chunk.length; at += PAGE.length) {
-      if (!PAGE.equals(chunk.subarray(at, at + PAGE.length))) continue
+    for (let at = 0; at < chunk.length; at += SHORTEST_HOLE.length) {
+      if (!SHORTEST_HOLE.equals(chunk.subarray(at, at + SHORTEST_HOLE.length))) continue
       if (start < at) await append(chunk.subarray(start, at))
-      holeBytes += PAGE.length
-      start = at + PAGE.length
+      holeBytes += SHORTEST_HOLE.length
+      start = at + SHORTEST_HOLE.length
     }
     if (start < chunk.length) await append(chunk.subarray(start))
   }

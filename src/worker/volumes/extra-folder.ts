@@ -72,7 +72,8 @@ export async function sharesNoName(archive: string, volume: string): Promise<boo
 
 /** The highest folder that has more than half of the names; empty if that is the top, or there is none. */
 async function folderWithMost(top: string, names: ReadonlySet<string>): Promise<string> {
-  const folders = names.size > 0 ? [''] : []
+  // One name, such as index.html, stands in many folders.
+  const folders = names.size > 1 ? [''] : []
   for (const folder of folders) {
     const entries = await entriesIn(join(top, folder))
     if (2 * entries.filter(({ name }) => names.has(name)).length > names.size) return folder
