@@ -9,6 +9,13 @@ const WITHOUT_PORT =
 /** The official images read their first data here, so a mount at this place holds no socket. */
 const INIT_FOLDER = '/docker-entrypoint-initdb.d'
 const SOCKET_FOLDER = /^(\/var)?\/run\/(postgresql|mysqld)\/?$/
+/** The schemes of URLs that lead to a TCP port. Others may name a folder, as in `file://db/migrations`, or use UDP. */
+const TCP_SCHEME =
+  /^(postgres|pgx|ecto|mysql|mariadb|sqlserver|mssql|mongodb|clickhouse|redis|valkey|amqp|nats|http|grpc|tcp)/
+
+export function isTcpScheme(scheme: string): boolean {
+  return TCP_SCHEME.test(scheme)
+}
 
 export function opensNoPort({ Command = [], Args = [] }: Container): boolean {
   return [...Command, ...Args].some((word) => WITHOUT_PORT.test(word))

@@ -3,7 +3,7 @@
 // Workers, and databases on a Unix socket, never listen. So the wait needs a sign in the specs that the client connects over TCP.
 
 import { placedStartMs } from '../../api/convergence/slot-task.ts'
-import { mayServeSocket, opensNoPort } from '../../api/database/socket.ts'
+import { isTcpScheme, mayServeSocket, opensNoPort } from '../../api/database/socket.ts'
 import type { Service } from '../../api/objects.ts'
 import type { AwaitedService } from '../../api/observe/task-wait.ts'
 import { restartSettings } from '../../api/services/restart-settings.ts'
@@ -26,9 +26,6 @@ export interface SilentServer {
 
 /** The scheme and the host of a URL. The bounds keep the search linear. */
 const URL_HOST = /([\w+]{1,32}):\/\/(?:[^\s/]{0,512}@)?([\w.-]+)/g
-/** Others may name a folder, as in `file://db/migrations`, or use UDP. A driver's name may follow, as in `postgresql+psycopg`. */
-const TCP_SCHEME =
-  /^(postgres|pgx|ecto|mysql|mariadb|sqlserver|mssql|mongodb|clickhouse|redis|valkey|amqp|nats|http|grpc|tcp)/
 
 /** The dependency, if it is healthy but has yet to open the port that the client needs; undefined if the client may start. */
 export function silentServer(
@@ -78,5 +75,5 @@ function hasUrlOf(client: ServiceSpec, { Name, TaskTemplate }: ServiceSpec): boo
   const { Command = [], Args = [], Env = [] } = client.TaskTemplate?.ContainerSpec ?? {}
   return [...Command, ...Args, ...Env]
     .flatMap((text) => [...text.matchAll(URL_HOST)])
-    .some(([, scheme, host]) => TCP_SCHEME.test(scheme!) && names.includes(host))
+    .some(([, scheme, host]) => isTcpScheme(scheme!) && names.includes(host))
 }
