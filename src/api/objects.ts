@@ -141,7 +141,7 @@ export interface Node extends Base {
   readonly dataPathAddress: string
   /** the report of the node's data plane; undefined before the first one */
   readonly dataPath?: DataPlaneReport
-  /** `DataPlaneReport.privateRanges` as swarmd has read them at its start; they count until the data plane reports its own */
+  /** `DataPlaneReport.privateRanges` as swarmd has read them at its start */
   readonly privateRanges?: readonly string[]
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */
   readonly downSince: string

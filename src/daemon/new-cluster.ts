@@ -72,7 +72,7 @@ export function newCluster(options: NewClusterOptions): NewCluster {
       index: 1,
       objects: [
         first(cluster),
-        first({ ...node, manager: { ...manager, raftId } }),
+        first({ ...node, manager: { ...manager, raftId }, privateRanges: options.privateRanges }),
         first(ingressNetwork({ cluster, id: random.id(), wallMs, routes, nearby })),
       ],
     },
