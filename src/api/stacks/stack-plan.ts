@@ -5,6 +5,7 @@ import type { ConfigReference, Driver, IpamConfig, Labels, Platform, SecretRefer
 import type { FieldChange } from '../specs/spec-diff.ts'
 
 export const STACK_LABEL = 'com.docker.stack.namespace'
+export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
 /** The image's name in the Compose file, without the digest to which the service's image is pinned. */
 export const STACK_IMAGE_LABEL = 'com.docker.stack.image'
 /**

@@ -3,6 +3,7 @@
 
 import type { NodeStatusJson, NodeTaskJson } from '../../api/observe/own-restarts.ts'
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
+import type { InfoJson } from '../../api/responses/docker-json.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printable } from '../../lib/text/escape-units.ts'
@@ -39,7 +40,7 @@ interface ListedContainer {
 }
 
 /** The time limit of a request that serves only advice. The node's engine may hang. */
-export const ADVICE_WITHIN_MS = 2_000
+const ADVICE_WITHIN_MS = 2_000
 
 /** The HTTP status of the errors "no leader" and "not a manager". */
 const UNAVAILABLE = 503
@@ -135,6 +136,12 @@ function values(flags: Flags, ...names: readonly string[]): readonly string[] {
 async function isAdmin(client: ApiClient, signal?: AbortSignal): Promise<boolean> {
   const who = await client.json<WhoamiJson>('GET', '/swarmd/whoami', signal && { signal }).catch(() => undefined)
   return who?.Role === 'admin'
+}
+
+/** The node's view of its cluster, for advice; undefined if it does not answer in time. */
+export async function swarmInfo({ clock }: Context, client: ApiClient): Promise<InfoJson['Swarm']> {
+  const info = await tryWithin(clock, ADVICE_WITHIN_MS, (signal) => client.json<InfoJson>('GET', '/info', { signal }))
+  return info?.Swarm
 }
 
 /** undefined if the node has a leader, or if its engine does not answer in time. */

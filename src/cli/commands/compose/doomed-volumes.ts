@@ -5,7 +5,7 @@ import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
 import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { MountSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { anonymousVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
 import type { Context } from '../../command.ts'
@@ -25,8 +25,6 @@ interface FileVolumes {
   /** the external volumes, and those of mounted folders */
   readonly kept: readonly string[]
 }
-
-const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
 
 /** @param names the services that the user has named; a volume that another service shares with them stays */
 export async function doomedVolumes(

@@ -7,7 +7,6 @@ import { humanDuration } from '../../../lib/go-text/units.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
-import { tryWithin } from '../../../lib/time/time-limit.ts'
 import type { Command, Context } from '../../command.ts'
 import { DaemonError, isDockerEngine, isUnknownRoute } from '../../docker/client.ts'
 import { readAll } from '../../docker/daemon-link.ts'
@@ -15,7 +14,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, switchType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { formatAnswer } from '../../output/inspect.ts'
-import { ADVICE_WITHIN_MS, engineCommandsText, ownStatus } from '../engine-commands.ts'
+import { engineCommandsText, ownStatus, swarmInfo } from '../engine-commands.ts'
 import { nodeText } from './node-text.ts'
 
 async function run(context: Context, flags: Flags, stacks: readonly string[]): Promise<void> {
@@ -86,12 +85,8 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
 }
 
 async function onWorker(context: Context, lacksLeader: boolean): Promise<CliError> {
-  type Info = { readonly Swarm?: { readonly RemoteManagers?: readonly { readonly Addr?: string }[] | null } }
-  const client = await context.client()
-  const info = await tryWithin(context.clock, ADVICE_WITHIN_MS, (signal) =>
-    client.json<Info>('GET', '/info', { signal }),
-  )
-  const addresses = (info?.Swarm?.RemoteManagers ?? []).map(({ Addr = '' }) => printable(Addr.replace(/:\d+$/, '')))
+  const swarm = await swarmInfo(context, await context.client())
+  const addresses = (swarm?.RemoteManagers ?? []).map(({ Addr }) => printable(Addr.replace(/:\d+$/, '')))
   const managers = addresses.length > 0 ? ` (${addresses.join(', ')})` : ''
   const rejoin = lacksLeader
     ? `\nIf the managers have new addresses, run "${PROGRAM} swarm rejoin HOST:PORT" here, with that of one.`

@@ -2,6 +2,7 @@
 
 import { isSocketMount } from '../../../api/mounts/socket-checks.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
+import { COMPOSE_PROJECT_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import type { ComposeModel } from '../../compose/model.ts'
@@ -45,9 +46,7 @@ export async function neighbourWarnings(
     [...model.networks.values()].some(({ name = '' }) =>
       ofCluster.has(NetworkSettings?.Networks?.[name]?.NetworkID ?? ''),
     )
-  const others = [...onNodes, ...here].filter(
-    (one) => one.Labels?.['com.docker.compose.project'] !== stack && !isJoined(one),
-  )
+  const others = [...onNodes, ...here].filter((one) => one.Labels?.[COMPOSE_PROJECT_LABEL] !== stack && !isJoined(one))
   const names = new Set(moving.flatMap((one) => one.networks).filter((name) => !BUILT_IN.includes(name)))
   return [...names].sort().flatMap((network) => {
     const members = moving.filter((one) => one.networks.includes(network))

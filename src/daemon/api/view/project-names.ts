@@ -6,7 +6,7 @@ import { validKey } from '../../../api/projects/compose-key.ts'
 import { containerNameOf, hasDefaultName, isOfProject, stackAndKey } from '../../../api/projects/container-names.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
 import type { Labels } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { currentName } from '../../../manager/releases/current-names.ts'
@@ -64,7 +64,7 @@ function referenceIn(
   if (isKey(given)) return number === '1' && (Mode?.Replicated?.Replicas ?? 1) <= 1 ? Name : `${Name}.${number}`
   if (stored !== undefined || hasDefaultName(spec)) return undefined
   const isComposes = (labels: Labels): boolean =>
-    labels['com.docker.compose.project'] === stack &&
+    labels[COMPOSE_PROJECT_LABEL] === stack &&
     labels['com.docker.compose.oneoff'] !== 'True' &&
     isKey(labels['com.docker.compose.service'])
   return stopped.some(isComposes) ? Name : undefined

@@ -4,21 +4,14 @@ import { namedVolumes } from '../../../api/kinds/groups.ts'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import type { Driver, Labels, MountSpec, ServiceSpec } from '../../../api/spec.ts'
-import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { type NamePattern, namePattern, ownsName, stackIn, whyNotOwned } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
-import {
-  type AdminMount,
-  adminMounts,
-  COMPOSE_PROJECT_LABEL,
-  claimsOn,
-  isClaimOf,
-  volumeOwner,
-} from './volume-owner.ts'
+import { type AdminMount, adminMounts, claimsOn, isClaimOf, volumeOwner } from './volume-owner.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 

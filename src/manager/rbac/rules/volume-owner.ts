@@ -6,10 +6,9 @@ import { namedVolumes } from '../../../api/kinds/groups.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
+import { COMPOSE_PROJECT_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
 import { stackIn } from './stack-names.ts'
-
-export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
 
 export type Claim = NonNullable<Volume['guest']>
 

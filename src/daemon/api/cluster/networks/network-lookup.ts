@@ -1,5 +1,6 @@
 // Looks up networks in the manager's store and in this node's engine. A worker has no store, and the engine may not be running.
 
+import { COMPOSE_PROJECT_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorCode } from '../../../../lib/errors.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
 import { asObject, type JsonObject } from '../../../engine/engine-json.ts'
@@ -41,5 +42,5 @@ export async function localNetwork(server: ServerContext, call: Call, term: stri
 
 /** Whether Docker Compose has created this network of the engine. */
 export function isOfCompose(local: JsonObject | undefined): boolean {
-  return asObject(local?.Labels)['com.docker.compose.project'] !== undefined
+  return asObject(local?.Labels)[COMPOSE_PROJECT_LABEL] !== undefined
 }
