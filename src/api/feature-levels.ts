@@ -6,6 +6,9 @@ import { FINISH_COMMAND, pinsLevel } from './cluster/rollout.ts'
 import type { SwarmSpec } from './spec.ts'
 import { managerRefusal } from './validation/refusal.ts'
 
+/** The level of 0.9.0, the oldest version that may run beside this one. Stored data of a lower level counts as this one. */
+export const OLDEST_LEVEL = 17
+
 /** The level from which each feature exists. Released versions have the levels 4, 5 and 11 to 17, so levels 6 to 10 never occur. */
 export const LEVELS = {
   /** the features that every version has */

@@ -202,7 +202,7 @@ export class ApiCluster implements ClusterAccess {
             Resources: { NanoCPUs: 2_000_000_000, MemoryBytes: 4 * 2 ** 30 },
             Engine: { EngineVersion: '20.10.24' },
           },
-          manager: { raftId: '1', address: '127.0.0.1:2377', featureLevel: 1 },
+          manager: { raftId: '1', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL },
           number: 1,
         }),
       },

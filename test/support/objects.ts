@@ -15,6 +15,7 @@ import type {
   TaskStatus,
 } from '../../src/api/objects.ts'
 import type { TaskState } from '../../src/api/spec.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 
 export const UNSTORED: Meta = { version: 0, createdAt: '', updatedAt: '' }
 
@@ -33,7 +34,7 @@ export function aCluster(over: Partial<Cluster> = {}): Cluster {
     defaultAddressPools: ['10.0.0.0/8'],
     subnetSize: 24,
     dataPathPort: 4789,
-    featureLevel: 1,
+    featureLevel: OWN_FEATURE_LEVEL,
     unlockKey: '',
     ...over,
   }

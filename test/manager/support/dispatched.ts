@@ -15,6 +15,7 @@ import type { ImageCopier } from '../../../src/manager/dispatcher/image-supply.t
 import type { SecretDrivers } from '../../../src/manager/dispatcher/secret-request.ts'
 import { SiteDispatch } from '../../../src/manager/proxy/site-dispatch.ts'
 import { imagesOfReleases } from '../../../src/manager/specs/release-needs.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { Proposer, Transaction } from '../../../src/manager/store/types.ts'
 import { SimulatedNetwork } from '../../sim/world/network.ts'
 import type { VirtualClock } from '../../sim/world/virtual-clock.ts'
@@ -169,13 +170,19 @@ export class Dispatched extends SmallLeader implements Proposer {
 
   hello(nodeId: string): Extract<WorkerMessage, { kind: 'hello' }> {
     const addresses = { address: '10.0.0.7', dataPathAddress: '' }
-    return { kind: 'hello', description: { Hostname: nodeId }, ...addresses, previousSessionId: '', featureLevel: 1 }
+    return {
+      kind: 'hello',
+      description: { Hostname: nodeId },
+      ...addresses,
+      previousSessionId: '',
+      featureLevel: OWN_FEATURE_LEVEL,
+    }
   }
 
   /** A worker that has sent hello and sends heartbeats. */
   async session(
     nodeId: string,
-    featureLevel = 1,
+    featureLevel = OWN_FEATURE_LEVEL,
     over: { awaitsWithdrawals?: boolean; takesRows?: boolean; address?: string } = {},
   ): Promise<FakeWorker> {
     const worker = await this.dial(nodeId)

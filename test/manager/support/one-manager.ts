@@ -4,6 +4,7 @@ import type { SwarmSpec } from '../../../src/api/spec.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Manager } from '../../../src/manager/manager.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { RaftStorage } from '../../../src/raft/raft-storage.ts'
 import { RecordCodec } from '../../../src/raft/record-codec.ts'
 import type { RaftTransport } from '../../../src/raft/transport.ts'
@@ -48,7 +49,7 @@ export async function startManager(
   })
   if (spec) {
     const address = '127.0.0.1:2377'
-    const node = aNode('n1', { role: 'manager', manager: { raftId: 'n1-1', address, featureLevel: 1 } })
+    const node = aNode('n1', { role: 'manager', manager: { raftId: 'n1-1', address, featureLevel: OWN_FEATURE_LEVEL } })
     manager.store.restore(0, [aCluster({ spec: { Name: 'default', ...spec }, meta: first }), { ...node, meta: first }])
     await clock.wait(manager.raft.bootstrap({ id: 'n1-1', address }), 1_000, 'bootstrap')
   }

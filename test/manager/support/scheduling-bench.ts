@@ -8,6 +8,7 @@ import { formatTime } from '../../../src/lib/time/clock.ts'
 import type { Controller } from '../../../src/manager/loop/controller.ts'
 import { isOverbooked } from '../../../src/manager/orchestrator/overbooked.ts'
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
 import { mayRun } from '../../../src/manager/tasks/slots.ts'
@@ -22,7 +23,7 @@ export class SchedulingBench {
   #nowMs = Date.parse('2026-01-02T00:00:00Z')
 
   /** Each node has 4 CPUs, 2 SSDs and 3 named GPUs. */
-  constructor(nodeIds: readonly string[], featureLevel = 12) {
+  constructor(nodeIds: readonly string[], featureLevel = OWN_FEATURE_LEVEL) {
     this.store.subscribe((events) => {
       for (const event of events) for (const key of this.#scheduler.affected(event, this.store)) this.#due.add(key)
     })

@@ -29,7 +29,7 @@ export function spec(Mounts: readonly MountSpec[], Replicas = 1, Labels: Labels 
 /** Starts the service `db`, whose first slot is on n1. */
 export async function start(
   given: ServiceSpec,
-  cluster: Partial<Cluster> = { featureLevel: 6, volumesStay: true },
+  cluster: Partial<Cluster> = { volumesStay: true },
 ): Promise<SmallCluster> {
   const c = await SmallCluster.start({ cluster })
   for (const { id } of c.store.list('node'))
