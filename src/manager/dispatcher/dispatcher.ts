@@ -2,10 +2,8 @@
 // changed in the store. Other managers only tell workers where the leader is (redirect.ts).
 
 import { isDeepStrictEqual } from 'node:util'
-import { LEVELS } from '../../api/feature-levels.ts'
 import { SESSION_CLOSE, type StreamRequest, type WorkerMessage } from '../../api/messages/dispatcher.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
-import { sendsEncrypted } from '../../api/networks/cluster-encryption.ts'
 import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { runsNothing } from '../../api/observe/engine-outage.ts'
@@ -36,6 +34,7 @@ import { NextImageDispatch } from './next-image-dispatch.ts'
 import { NodeWatch } from './node-watch.ts'
 import { type NodeChange, NodeWrites } from './node-writes.ts'
 import { SMALL_UP_TO } from './peer-directory.ts'
+import { RefusedNodes } from './refused-nodes.ts'
 import { ReturningWorkers } from './returning-workers.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
@@ -117,7 +116,17 @@ export class Dispatcher {
       heartbeatMs: () => this.heartbeatMs,
       write: (nodeId, change) => void this.#write(nodeId, change, () => {}),
     })
-    this.#handshakes = new Handshakes({ ...options, clones: this.#clones, departures: this.#departures })
+    const refused = new RefusedNodes({
+      ...options,
+      sessions: this.#sessions,
+      write: (nodeId, change) =>
+        void this.#write(nodeId, change, () => this.#liveness.again(nodeId, this.#clock.nowMs())),
+      onDown: (nodeId) => {
+        this.#liveness.forget(nodeId)
+        this.#dataPlane.gone(nodeId)
+      },
+    })
+    this.#handshakes = new Handshakes({ ...options, refused, clones: this.#clones, departures: this.#departures })
     this.#watch = new NodeWatch({
       ...options,
       sessions: this.#sessions,
@@ -310,11 +319,6 @@ export class Dispatcher {
     if (!node) {
       connection.close(SESSION_CLOSE.removed, 'the node is not part of the cluster')
       throw new CodedError('NODE_REMOVED', 'the node is not part of the cluster')
-    }
-    if (hello.featureLevel < LEVELS.encryption && sendsEncrypted(this.#view.cluster()?.encryption)) {
-      const reason = 'the cluster encrypts all traffic, which this version of swarmd cannot do: upgrade it'
-      connection.close(SESSION_CLOSE.malformed, reason)
-      throw new CodedError('FEATURE_LEVEL', reason)
     }
     const before = this.#sessions.get(nodeId)
     before?.close(SESSION_CLOSE.replaced, 'the node opened another session')

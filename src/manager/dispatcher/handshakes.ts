@@ -12,6 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import type { CloneGuard } from './clone-guard.ts'
 import type { Departures } from './departures.ts'
 import { sendRedirect } from './redirect.ts'
+import type { RefusedNodes } from './refused-nodes.ts'
 import type { Session } from './session.ts'
 import { parseWorkerMessage } from './worker-message.ts'
 
@@ -30,6 +31,7 @@ export type SessionMessage = Exclude<
 
 export interface HandshakesOptions {
   readonly view: StoreView
+  readonly refused: Pick<RefusedNodes, 'refuses'>
   readonly clones: Pick<CloneGuard, 'evaluate' | 'answered' | 'reported' | 'closed'>
   readonly departures: Pick<Departures, 'witnessReported' | 'closed'>
   readonly clock: AwakeClock
@@ -69,11 +71,12 @@ export class Handshakes {
 
   /** @param first a message that the caller has already read from the connection */
   accept(nodeId: string, connection: Connection, host: SessionHost, first?: Uint8Array): void {
-    const { view, clones, departures, clock, log } = this.#options
+    const { view, refused, clones, departures, clock, log } = this.#options
     let session: Session | undefined
     let hello: Hello | undefined
     let goodbye: Goodbye | undefined
     let ended = false
+    let isFirst = true
     const helloTimer = clock.setTimer(TIMES.helloMs, () => connection.close(SESSION_CLOSE.malformed, 'no hello came'))
     this.#awaitingWelcome.add(connection)
     const handle = (work: () => void): void => {
@@ -119,7 +122,11 @@ export class Handshakes {
     }
     const onMessage = (bytes: Uint8Array): void => {
       if (this.#hellos.delete(register)) register()
-      handle(() => receive(parseWorkerMessage(bytes)))
+      handle(() => {
+        if (isFirst && refused.refuses(nodeId, connection, bytes)) ended = true
+        else receive(parseWorkerMessage(bytes))
+        isFirst = false
+      })
     }
     connection.listen({
       onMessage,

@@ -2,6 +2,7 @@
 // manager after another and follows redirects. Starts again when a session ends. While a heartbeat is overdue, it keeps the session and
 // looks for another way to the leader (find-way.ts); whichever answers first is used.
 
+import { OLDEST_VERSION, TWO_WAYS } from '../../api/cluster/oldest-version.ts'
 import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { TIMES } from '../../api/times.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -43,6 +44,9 @@ export interface SessionListener {
 }
 
 const REPLACED_PAUSE_MS = 2_000
+/** Short enough to reach the first leader of this version before it marks the node as down. */
+const OLD_LEADER_PAUSE_MS = 2_000
+const OLD_LEADER = `the leader runs a swarmd older than ${OLDEST_VERSION}, so this node takes no orders from it, and its containers keep running. ${TWO_WAYS}`
 
 export class SessionKeeper {
   readonly #options: SessionKeeperOptions
@@ -51,6 +55,7 @@ export class SessionKeeper {
   readonly #startMs: number
   /** by address: why a manager has refused the last connection to it, or could not be trusted */
   readonly #refusals = new Map<string, string>()
+  #hasOldLeader = false
   #current: ManagerSession | undefined
   /** the connection for which the last session was dropped */
   #found: ManagerConnection | undefined
@@ -71,7 +76,12 @@ export class SessionKeeper {
 
   /** Why a manager and this node do not accept each other. It holds until that manager accepts a connection, or a session begins. */
   get refusal(): string | undefined {
-    return this.#refusals.values().next().value
+    return this.oldLeader ?? this.#refusals.values().next().value
+  }
+
+  /** If the last leader that answered was too old for this worker: a text for users with the ways out. */
+  get oldLeader(): string | undefined {
+    return this.#hasOldLeader ? OLD_LEADER : undefined
   }
 
   /** @throws {CodedError} NODE_REMOVED, NODE_CLONED */
@@ -137,6 +147,12 @@ export class SessionKeeper {
         )
         await sleep(clock, REPLACED_PAUSE_MS * (0.5 + random.float()), signal)
         return
+      case 'old-leader':
+        if (!this.#hasOldLeader)
+          log.error({ manager: address, reason: OLD_LEADER }, 'the cluster is too old for this node')
+        this.#hasOldLeader = true
+        await sleep(clock, OLD_LEADER_PAUSE_MS, signal)
+        return
       case 'clone':
         throw cloneError(this.#options.nodeId)
       case 'removed':
@@ -174,6 +190,7 @@ export class SessionKeeper {
       onWelcome: (message) => {
         welcome = message
         this.#refusals.clear()
+        this.#hasOldLeader = false
         this.#current = { session, manager, via }
         keepStandbys(message.managers)
         listener.onWelcome(message, this.#current)

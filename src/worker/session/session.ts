@@ -2,6 +2,7 @@
 // too long. The agent handles all other messages.
 
 import { setMaxListeners } from 'node:events'
+import { OLDEST_LEVEL } from '../../api/feature-levels.ts'
 import {
   DISPATCHER_PROTOCOL_VERSION,
   type ManagerMessage,
@@ -34,6 +35,8 @@ export type SessionEnd =
   | { readonly kind: 'replaced' }
   /** Another machine has this node's identity, and the leader keeps that machine. */
   | { readonly kind: 'clone' }
+  /** The leader is below `OLDEST_LEVEL`, so this worker has taken nothing from it. */
+  | { readonly kind: 'old-leader' }
   /** The cluster has removed this node, or its role has changed; `reason` says which. */
   | { readonly kind: 'removed'; readonly reason: string }
   | { readonly kind: 'stopped' }
@@ -166,10 +169,9 @@ export class Session {
     }
     switch (message.kind) {
       case 'welcome':
-        this.#welcome = message
-        this.#expectWithin(message.silenceMs)
-        this.#beat()
-        this.#options.onWelcome(message)
+        // The first release sent no level.
+        if ((message.featureLevel ?? 0) >= OLDEST_LEVEL) this.#begin(message)
+        else this.#decline()
         return
       case 'redirect':
         this.#finish({ kind: 'redirected', leader: message.leader, managers: message.managers })
@@ -196,6 +198,20 @@ export class Session {
         this.#options.onMessage(message)
         return
     }
+  }
+
+  #begin(welcome: Welcome): void {
+    this.#welcome = welcome
+    this.#expectWithin(welcome.silenceMs)
+    this.#beat()
+    this.#options.onWelcome(welcome)
+  }
+
+  /** Leaves an older leader as for a restart. It then leaves this node's tasks in place, and starts no second writer on their data. */
+  #decline(): void {
+    this.send({ kind: 'goodbye', graceMs: TIMES.plannedStopMs })
+    this.#finish({ kind: 'old-leader' })
+    this.#options.connection.close(1000, 'the leader is too old')
   }
 
   #acknowledged({ sequence, nextMs, quietMs }: Extract<ManagerMessage, { kind: 'heartbeat-ack' }>): void {
