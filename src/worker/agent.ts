@@ -236,6 +236,11 @@ export class Agent {
     return current?.via ?? current?.manager
   }
 
+  /** See `SessionKeeper.oldLeader`. */
+  get oldLeader(): string | undefined {
+    return this.#sessions.oldLeader
+  }
+
   get managers(): readonly ManagerAddress[] {
     return this.#picker.managers
   }
