@@ -3,7 +3,7 @@
 import t from 'tap'
 import type { NodeJson, ServiceJson, TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { TaskState } from '../../src/api/spec.ts'
-import { isStillDue } from '../../src/cli/commands/compose/is-still-due.ts'
+import { hasMissingReplica } from '../../src/cli/commands/compose/has-missing-replica.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { aNode, aTask } from '../support/objects.ts'
 import { project } from './up-project.ts'
@@ -18,7 +18,7 @@ function task(State: TaskState, DesiredState: TaskState, more: Partial<TaskJson>
 
 function isDue(Replicas: number, ...tasks: readonly TaskJson[]): boolean {
   const service = { ID: 's', Spec: { Mode: { Replicated: { Replicas } } } } as ServiceJson
-  return isStillDue(service, tasks, NODES, Date.parse(CreatedAt) + 1_000)
+  return hasMissingReplica(service, tasks, NODES, Date.parse(CreatedAt) + 1_000)
 }
 
 t.test('a service is due while a replica is meant to run and does not', async (t) => {

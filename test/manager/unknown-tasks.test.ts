@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
-import { silenceEvent } from '../../src/manager/control/events/silence-events.ts'
+import { duplicateTaskEvent } from '../../src/manager/control/events/duplicate-task-event.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { silenceOf } from '../../src/manager/dispatcher/silent-task.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
@@ -47,7 +47,7 @@ function events(c: SmallCluster): readonly string[] {
   const told: string[] = []
   c.store.subscribe((all) => {
     for (const { old, new: next } of all) {
-      const event = old?.kind === 'task' && next?.kind === 'task' && silenceEvent(c.store, old, next, 0)
+      const event = old?.kind === 'task' && next?.kind === 'task' && duplicateTaskEvent(c.store, old, next, 0)
       const nodes = event ? Object.entries(event.attributes).filter(([name]) => name.endsWith('.node')) : []
       if (event) told.push([event.action, ...nodes.map(([name, node]) => `${name}=${node}`)].join(' '))
     }

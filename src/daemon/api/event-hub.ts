@@ -2,10 +2,10 @@
 
 import type { Clock } from '../../lib/time/clock.ts'
 import { containerEvent } from '../../manager/control/events/container-event.ts'
+import { duplicateTaskEvent } from '../../manager/control/events/duplicate-task-event.ts'
 import { clusterEvent, leadershipEvent } from '../../manager/control/events/events.ts'
 import { jobEvents } from '../../manager/control/events/job-events.ts'
 import { type OwnedEvent, ownedEvent } from '../../manager/control/events/shown-events.ts'
-import { silenceEvent } from '../../manager/control/events/silence-events.ts'
 import type { StoreEvent, StoreView } from '../../manager/store/types.ts'
 import type { StateAccess } from './cluster-access.ts'
 import { observationOf } from './node-state.ts'
@@ -75,7 +75,7 @@ export class EventHub {
     const told = isTask ? containerEvent(old, next, nowMs) : clusterEvent(view, event, nowMs)
     if (told) (isTask ? this.containers : this.#ofCluster).tell(ownedEvent(view, told, (next ?? old)!))
     for (const ofRun of jobEvents(event)) this.#ofCluster.tell(ownedEvent(view, ofRun, next!))
-    const ofSilence = isTask && silenceEvent(view, old, next, nowMs)
+    const ofSilence = isTask && duplicateTaskEvent(view, old, next, nowMs)
     if (ofSilence) this.#ofCluster.tell(ownedEvent(view, ofSilence, next))
   }
 }

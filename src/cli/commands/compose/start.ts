@@ -16,8 +16,8 @@ import { setRunning } from '../stack/set-running.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { awaitWithSteps, isStep } from './await-steps.ts'
 import { cutSteps, refuseHalfDoneData } from './cut-steps.ts'
+import { hasMissingReplica } from './has-missing-replica.ts'
 import { inCluster } from './in-cluster.ts'
-import { isStillDue } from './is-still-due.ts'
 import { neededToStart } from './needed-to-start.ts'
 import { lastTasks, pastTasks } from './past-tasks.ts'
 import { deployedServices } from './services.ts'
@@ -96,7 +96,7 @@ async function startStopped(
   const failed = await failedMigrations(client, stopped, before)
   const servers = awaited
     .filter((service) => !service.JobStatus && !isStep(all, service) && !failed.includes(service))
-    .filter((service) => service.StoppedAt || isStillDue(service, before, nodes, context.clock.wallMs()))
+    .filter((service) => service.StoppedAt || hasMissingReplica(service, before, nodes, context.clock.wallMs()))
   const past = pastTasks(before.filter(({ ServiceID }) => stopped.some(({ ID }) => ID === ServiceID)))
   const optional =
     needs === 'strict' ? [] : onlyOptional([...needs, ...needed.flatMap(({ Spec }) => dependenciesOf(Spec.Labels))])

@@ -7,7 +7,7 @@ import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { isLive, isOlder, newest } from '../../tasks/slots.ts'
 import type { ClusterEvent } from './events.ts'
 
-export function silenceEvent(view: StoreView, old: Task, next: Task, nowMs: number): ClusterEvent | undefined {
+export function duplicateTaskEvent(view: StoreView, old: Task, next: Task, nowMs: number): ClusterEvent | undefined {
   const isDecided = isUnknown(old) && next.unknownSince === undefined
   const hasBegun = !hasRun(old) && hasRun(next)
   const isJob = next.jobIteration !== undefined

@@ -8,7 +8,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/doc
  * Whether a replica is meant to run, and does not. One in a crash loop counts even while it runs for a moment.
  * @param all the tasks of any services
  */
-export function isStillDue(
+export function hasMissingReplica(
   service: ServiceJson,
   all: readonly TaskJson[],
   nodes: readonly NodeJson[],
