@@ -6,16 +6,16 @@ import { Limiter } from '../../src/lib/async/limiter.ts'
 import { containerBody, type SocketSource } from '../../src/worker/docker/container-body.ts'
 import { nodeDescription } from '../../src/worker/docker/describe-engine.ts'
 import { checkFeatures } from '../../src/worker/docker/engine-features.ts'
-import { splitReference } from '../../src/worker/docker/image-puller.ts'
+import { pullTarget } from '../../src/worker/docker/image-puller.ts'
 import { observed } from '../../src/worker/docker/observed.ts'
 import { makeResolvedTask, makeTask } from './task-factory.ts'
 
 t.test('an image reference without a tag means latest, and a digest takes precedence over a tag', async (t) => {
   const digest = `sha256:${'a'.repeat(64)}`
-  t.strictSame(splitReference('nginx'), { name: 'nginx', tag: 'latest' })
-  t.strictSame(splitReference('localhost:5000/a/b'), { name: 'localhost:5000/a/b', tag: 'latest' })
-  t.strictSame(splitReference('localhost:5000/a/b:1'), { name: 'localhost:5000/a/b', tag: '1' })
-  t.strictSame(splitReference(`nginx:1@${digest}`), { name: 'nginx', tag: digest })
+  t.strictSame(pullTarget('nginx'), { name: 'nginx', tag: 'latest' })
+  t.strictSame(pullTarget('localhost:5000/a/b'), { name: 'localhost:5000/a/b', tag: 'latest' })
+  t.strictSame(pullTarget('localhost:5000/a/b:1'), { name: 'localhost:5000/a/b', tag: '1' })
+  t.strictSame(pullTarget(`nginx:1@${digest}`), { name: 'nginx', tag: digest })
 })
 
 t.test('a mount of type cluster, which needs CSI, fails the task with that reason', async (t) => {

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { connect as connectTls, rootCertificates, type SecureContextOptions } from 'node:tls'
 import { decodeLogin, type RegistryLogin } from '../../api/images/registry-login.ts'
 import { LIMITS } from '../../api/limits.ts'
+import { parseReference } from '../../api/validation/image-reference.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readStreamStart } from '../../lib/files/read-file.ts'
@@ -15,7 +16,6 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment } from '../line/flags.ts'
 import type { DockerConfig } from './docker-config.ts'
-import { parseReference } from './reference.ts'
 
 interface ImagePlatform {
   readonly architecture?: string

@@ -7,6 +7,7 @@ import { mayNameBuiltImage } from '../../api/images/built-image.ts'
 import { isImageId } from '../../api/images/image-id.ts'
 import { paddedLogin } from '../../api/images/registry-login.ts'
 import type { PullPolicy } from '../../api/services/service-labels.ts'
+import { splitReference } from '../../api/validation/image-reference.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import { stepAborted } from '../executor.ts'
@@ -124,7 +125,7 @@ export class ImagePuller {
   }
 
   async #fetch(image: string, registryAuth: string, watch: PullWatch, signal: AbortSignal): Promise<void> {
-    const { name, tag } = splitReference(image)
+    const { name, tag } = pullTarget(image)
     const failure = async (message: string, cause?: CodedError): Promise<CodedError> => {
       const details = {
         isRefused: isPullRefusal(image, message) ?? (await this.#isRefusedLookUp(image, registryAuth, signal)),
@@ -168,18 +169,10 @@ export class ImagePuller {
   }
 }
 
-/**
- * Splits an image reference for the engine's pull request. The tag is always set, because the engine would otherwise pull all tags. A
- * digest is passed as the tag and takes precedence.
- */
-export function splitReference(image: string): { readonly name: string; readonly tag: string } {
-  const at = image.indexOf('@')
-  const tagged = at < 0 ? image : image.slice(0, at)
-  const colon = tagged.lastIndexOf(':')
-  const hasTag = colon > tagged.lastIndexOf('/')
-  const name = hasTag ? tagged.slice(0, colon) : tagged
-  if (at >= 0) return { name, tag: image.slice(at + 1) }
-  return { name, tag: hasTag ? tagged.slice(colon + 1) : 'latest' }
+/** The name and the tag that the engine pulls. Without a tag it would pull all tags. A digest is passed as the tag, and takes precedence. */
+export function pullTarget(image: string): { readonly name: string; readonly tag: string } {
+  const { name, tag, digest } = splitReference(image)
+  return { name, tag: digest ?? tag ?? 'latest' }
 }
 
 export interface PullStall {

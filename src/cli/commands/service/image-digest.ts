@@ -12,11 +12,10 @@ import { LIMITS } from '../../../api/limits.ts'
 import { externalHost } from '../../../api/services/external-host.ts'
 import { pullPolicy } from '../../../api/services/service-labels.ts'
 import type { Platform, ServiceSpec } from '../../../api/spec.ts'
-import { registryOfImage } from '../../../api/validation/image-reference.ts'
+import { registryOfImage, withDefaultTag, withDigest } from '../../../api/validation/image-reference.ts'
 import type { Context } from '../../command.ts'
 import type { Distribution } from '../../docker/ask-registry.ts'
 import { type ApiClient, DaemonError, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
-import { withDefaultTag, withDigest } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 
 export interface ImageOptions {

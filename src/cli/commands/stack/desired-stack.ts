@@ -15,7 +15,7 @@ import {
   type WantedService,
   type WantedStack,
 } from '../../../api/stacks/stack-plan.ts'
-import { registryOfImage } from '../../../api/validation/image-reference.ts'
+import { registryOfImage, withDefaultTag } from '../../../api/validation/image-reference.ts'
 import { didYouMean } from '../../../lib/text/suggest.ts'
 import type { Context } from '../../command.ts'
 import { releaseSetting } from '../../compose/compose-keys.ts'
@@ -26,7 +26,6 @@ import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { requireEnvFiles } from '../../compose/require-env-files.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { bareTagStarts } from '../service/bare-tag-starts.ts'

@@ -4,9 +4,9 @@
 
 import type { NetworkJson, SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stacks/stack-plan.ts'
+import { displayImage, withDefaultTag } from '../../../api/validation/image-reference.ts'
 import { type CurrentPayload, planStack } from '../../../planner/plan-stack.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
-import { displayImage, withDefaultTag } from '../../docker/reference.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf } from '../../line/flags.ts'
 import { plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'

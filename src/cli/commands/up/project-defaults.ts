@@ -1,9 +1,9 @@
 // Applies Compose's defaults for restarts, variables, builds, secrets and configs where they differ from those of a stack.
 
 import { namesInLabels, type PayloadKind } from '../../../api/http/route-uses.ts'
+import { withDefaultTag } from '../../../api/validation/image-reference.ts'
 import type { ComposeModel, FileObjectModel, ServiceModel } from '../../compose/model.ts'
 import { scopedName, stackLabels } from '../../compose/names.ts'
-import { withDefaultTag } from '../../docker/reference.ts'
 
 export function withProjectDefaults(stack: string, model: ComposeModel): ComposeModel {
   const builders = new Map(

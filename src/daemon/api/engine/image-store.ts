@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { FoundImage } from '../../../api/images/commands.ts'
 import { fingerprint, type ImageContent, inspectedContent } from '../../../api/images/image-content.ts'
+import { splitReference } from '../../../api/validation/image-reference.ts'
 import { tryJson } from '../../../lib/encoding/try-json.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { responseTo } from '../../../lib/net/http-exchange.ts'
@@ -168,11 +169,9 @@ async function loadedNames(incoming: IncomingMessage): Promise<readonly string[]
 }
 
 export async function tagImage(engine: Engine, id: string, name: string): Promise<void> {
-  const at = name.lastIndexOf(':')
-  const hasTag = at > name.lastIndexOf('/')
-  const to = hasTag ? { repo: name.slice(0, at), tag: name.slice(at + 1) } : { repo: name, tag: 'latest' }
+  const { name: repo, tag = 'latest' } = splitReference(name)
   try {
-    await engine.docker().getImage(encodeURIComponent(id)).tag(to)
+    await engine.docker().getImage(encodeURIComponent(id)).tag({ repo, tag })
   } catch (error) {
     if (!isEngineError(error)) throw error
     throw new CodedError('UNKNOWN', `the node's engine could not tag the image: ${errorMessage(error)}`)
