@@ -1,13 +1,13 @@
 // Protects a manager whose disk is nearly full: it refuses requests that make the store grow, hands leadership to a manager with free
 // space, and lets other managers stand for election first. The leader's own writes, such as task statuses and placements, are not refused.
 
-import { bytesText } from '../api/nodes/disk-pressure.ts'
 import type { Node, Service } from '../api/objects.ts'
 import { specsEqual } from '../api/specs/spec-equality.ts'
 import { managerRefusal } from '../api/validation/refusal.ts'
 import { untilAborted } from '../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
+import { bytesText } from '../lib/text/bytes-text.ts'
 import { compareText } from '../lib/text/compare-text.ts'
 import { countText } from '../lib/text/count-text.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'

@@ -3,17 +3,10 @@
 import { execFileSync } from 'node:child_process'
 import fc from 'fast-check'
 import t from 'tap'
+import { bytesText } from '../../src/lib/text/bytes-text.ts'
 import { shellText } from '../../src/lib/text/shell-text.ts'
 import { linkTo, placeOf } from '../../src/ui/model/place.ts'
-import {
-  bytesText,
-  coresText,
-  fieldText,
-  jobText,
-  sentenceText,
-  spanText,
-  summaryOf,
-} from '../../src/ui/model/texts.ts'
+import { coresText, fieldText, jobText, sentenceText, spanText, summaryOf } from '../../src/ui/model/texts.ts'
 import { overviewService } from './support/overview-service.ts'
 
 t.test('numbers are short', async (t) => {

@@ -1,5 +1,6 @@
 // Disk pressure: a file system of a node is nearly full. This file defines what nodes report, and the text for users.
 
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 
 /**
@@ -17,18 +18,6 @@ export interface DiskPressure {
   readonly RefusesWrites?: boolean
   /** what `docker builder prune` can free on this file system; set only if that is a large part of it */
   readonly BuildCacheBytes?: number
-}
-
-/** Formats a size for users: `1.2 GiB`, `64 MiB`. */
-export function bytesText(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
-  let at = 0
-  let value = bytes
-  while (value >= 1024 && at < units.length - 1) {
-    value /= 1024
-    at++
-  }
-  return `${value >= 10 || at === 0 ? Math.round(value) : Math.round(value * 10) / 10} ${units[at]}`
 }
 
 /** `disk pressure: 1.2 GiB (3 %) left on /var/lib/docker` */

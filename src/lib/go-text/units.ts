@@ -1,6 +1,7 @@
 // Durations and sizes in Docker's notations: Go durations (1m30s), byte sizes (64m, 1.5GiB), CPU counts, and the rounded texts in tables
 // ("2 hours", "1.5GiB").
 
+import { inLargestUnit } from '../text/bytes-text.ts'
 import { quote, significant } from './fmt.ts'
 import { parseFloat64, ValueError } from './strconv.ts'
 
@@ -84,17 +85,10 @@ export function humanDuration(milliseconds: number): string {
   return `${Math.trunc(milliseconds / 3_600_000 / 24 / 365)} years`
 }
 
-const BINARY_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB', 'ZiB', 'YiB']
-
-/** Formats a size like "64MiB" or "1.5GiB", with at most four significant digits. */
+/** Formats a size as Docker's texts have it, "64MiB" or "1.5GiB", with at most four significant digits. */
 export function bytesSize(bytes: number): string {
-  let size = bytes
-  let unit = 0
-  while (size >= 1024 && unit < BINARY_UNITS.length - 1) {
-    size /= 1024
-    unit++
-  }
-  return `${significant(size, 4)}${BINARY_UNITS[unit]}`
+  const { size, unit } = inLargestUnit(bytes)
+  return `${significant(size, 4)}${unit}`
 }
 
 const BINARY_SUFFIXES: Readonly<Record<string, number>> = {

@@ -1,11 +1,11 @@
 // Explains why tasks wait for a node: which of the scheduler's filters refuse the current nodes, and which services hold the resources that
 // a task needs (reserved CPUs, memory, generic resources and host-mode ports).
 
-import { bytesText } from '../../api/nodes/disk-pressure.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/observe/why.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'

@@ -7,13 +7,14 @@ import {
   EXTERNAL_UNKNOWN,
   FATAL_PROBLEMS,
 } from '../../api/networks/data-plane.ts'
-import { bytesText, spaceLeftText } from '../../api/nodes/disk-pressure.ts'
+import { spaceLeftText } from '../../api/nodes/disk-pressure.ts'
 import { MEMORY_KILL_NOTICE_MS } from '../../api/nodes/node-troubles.ts'
 import type { Node } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { isKilledByNode } from '../../api/observe/task-cause.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'
 import { BACKDATE_MS } from '../../lib/net/x509-node.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { parseTime } from '../../lib/time/clock.ts'

@@ -1,7 +1,7 @@
 // Reports a store that is near or over one of its size limits.
 
-import { bytesText } from '../../api/nodes/disk-pressure.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { objectBytes } from '../store/object-size.ts'
 import { SIZE_LIMITS, type SizeLimit, usedBytes } from '../store/size-limits.ts'
 import type { StoreView } from '../store/types.ts'

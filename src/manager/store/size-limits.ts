@@ -3,10 +3,10 @@
 
 import { OBJECT_KINDS } from '../../api/kinds/kinds.ts'
 import { LIMITS } from '../../api/limits.ts'
-import { bytesText } from '../../api/nodes/disk-pressure.ts'
 import type { ObjectKind, StoreObject } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { managerRefusal } from '../../api/validation/refusal.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { jsonBytes, objectBytes, TASK_BYTES } from './object-size.ts'
 import type { Change, Proposer, StoreView } from './types.ts'
 

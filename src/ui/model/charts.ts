@@ -1,7 +1,8 @@
 // The data and the text descriptions of a service's plots.
 
 import type { UsageRowJson, UsageSeries, UsageValues } from '../../api/observe/usage.ts'
-import { bytesText, coresText, spanText } from './texts.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
+import { coresText, spanText } from './texts.ts'
 
 export interface Curve {
   readonly name: string

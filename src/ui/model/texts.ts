@@ -11,13 +11,6 @@ import { isCompleted } from './conditions.ts'
 import { type Snapshot, shortName } from './snapshot.ts'
 
 const DURATION_PATH = /\.(Delay|Monitor|Window|Timeout|(Start)?Interval|(Start|StopGrace)Period)$/
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
-
-export function bytesText(bytes: number): string {
-  const power = Math.min(UNITS.length - 1, Math.max(0, Math.floor(Math.log2(bytes) / 10)))
-  const size = bytes / 1024 ** power
-  return `${Number(size.toFixed(size < 10 && power > 0 ? 1 : 0))} ${UNITS[power]}`
-}
 
 /** CPU usage as a percentage. As in `docker stats`, 100 % is one core. */
 export function coresText(cores: number): string {

@@ -2,6 +2,7 @@
 
 import type { UsageGroup, UsageRowJson, UsageSeries, UsageValues } from '../../../api/observe/usage.ts'
 import { bytesSize } from '../../../lib/go-text/units.ts'
+import { decimalBytesText } from '../../../lib/text/bytes-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { renderListing, row } from '../../output/listing.ts'
 import { fromJson } from '../../output/shapes/shape.ts'
@@ -29,7 +30,6 @@ type Column = keyof typeof HEADERS
 const NONE = '-'
 const PLOT_WIDTH = 12
 const IDLE_CORES = 0.05
-const DECIMAL_UNITS = ['B', 'kB', 'MB', 'GB', 'TB']
 
 export function usageTable(
   rows: readonly UsageRowJson[],
@@ -110,12 +110,7 @@ function traffic({ ReceivedBytesPerSecond, SentBytesPerSecond }: UsageValues): s
 }
 
 function rate(bytesPerSecond: number): string {
-  const rounded = Number(bytesPerSecond.toPrecision(3))
-  const unit = Math.max(
-    0,
-    DECIMAL_UNITS.findLastIndex((_, power) => rounded >= 1000 ** power),
-  )
-  return `${rounded / 1000 ** unit}${DECIMAL_UNITS[unit]}/s`
+  return `${decimalBytesText(bytesPerSecond)}/s`
 }
 
 const BARS = '▁▂▃▄▅▆▇█'
