@@ -16,8 +16,9 @@ export function quotedLogin({ user, host, port }: SshTarget): Login {
 }
 
 /**
- * Quotes one word for a POSIX shell. The user and the host are quoted too, because ssh inserts them into the local
- * command of a ProxyCommand.
+ * Quotes one word for a POSIX shell, exactly where docker does. The user and the host are quoted too, because ssh inserts them into the
+ * local command of a ProxyCommand. ssh also takes these quotes as a part of the name, so `shellText`, which quotes all that it does not know
+ * as harmless, would lock out a user such as "jörg".
  */
 function quoted(text: string): string {
   if (!/[\s;"'()$|&><`\\#{~*?[=]/.test(text)) return text

@@ -7,6 +7,7 @@ import { statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { signalProcess } from '../../lib/process/signal-process.ts'
 import { SystemRandom } from '../../lib/random.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 
 export interface CommandResult {
@@ -45,8 +46,9 @@ export class Launcher {
    * @returns undefined if the program has not run; the caller then starts it directly, which also reports the cause
    */
   async run(argv: readonly string[], input?: string): Promise<CommandResult | undefined> {
-    const words = argv.map(quoted).join(' ')
-    const command = input === undefined ? `${words} </dev/null` : `printf %s ${quoted(input)} 2>/dev/null | ${words}`
+    const words = shellText(argv)
+    const command =
+      input === undefined ? `${words} </dev/null` : `printf %s ${shellText([input])} 2>/dev/null | ${words}`
     if (this.#closed || command.length > COMMAND_LENGTH_MAX || command.includes('\0')) return undefined
     const shell = this.#take()
     if (!shell) return undefined
@@ -125,10 +127,6 @@ class Shell {
     this.close()
     signalProcess(-this.#pid, 'SIGKILL')
   }
-}
-
-function quoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`
 }
 
 /** Reads the text before `mark`, or all text if the stream ends without it. */
