@@ -8,7 +8,7 @@ import { sinceSeconds } from '../../src/cli/commands/service/logs.ts'
 import { prettyService } from '../../src/cli/commands/service/pretty.ts'
 import { parseListenAddress } from '../../src/cli/commands/swarm/flags.ts'
 import { normalizeHost } from '../../src/cli/docker/address.ts'
-import { compareVersions, ownCommands } from '../../src/cli/docker/client.ts'
+import { ownCommands } from '../../src/cli/docker/client.ts'
 import { parseCsvRecord } from '../../src/lib/go-text/csv.ts'
 import { formatDuration, quote } from '../../src/lib/go-text/fmt.ts'
 import { compareNatural } from '../../src/lib/go-text/natural-order.ts'
@@ -21,6 +21,7 @@ import {
   parseCpus,
   parseDuration,
 } from '../../src/lib/go-text/units.ts'
+import { compareVersions } from '../../src/lib/text/compare-versions.ts'
 import { suggestions } from '../../src/lib/text/suggest.ts'
 
 const DIGEST = `sha256:${'a'.repeat(64)}`
@@ -195,6 +196,9 @@ t.test('API versions are compared part by part', async (t) => {
   t.ok(compareVersions('1.9', '1.24') < 0)
   t.ok(compareVersions('1.51', '1.6') > 0)
   t.equal(compareVersions('1.41', '1.41'), 0)
+  t.equal(compareVersions('1.26', '1.26.0'), 0)
+  t.ok(compareVersions('20.10.24+dfsg1', '20.10.25') < 0)
+  t.equal(compareVersions('dev', '25'), Number.NaN, 'neither older nor newer')
 })
 
 t.test('a mistyped word finds the nearest known one', async (t) => {

@@ -15,11 +15,11 @@ import { encodePack } from '../../src/api/stacks/file-pack.ts'
 import { errorCode, errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { compareVersions } from '../../src/lib/text/compare-versions.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
 import type { EngineRequest } from '../../src/worker/docker/docker-over.ts'
 import { EngineClient } from '../../src/worker/docker/engine-client.ts'
-import { apiRank } from '../../src/worker/docker/engine-features.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { VolumeContainers } from '../../src/worker/volumes/volume-containers.ts'
@@ -467,7 +467,7 @@ quickTest(
         { Type: 'bind', Source: '/tmp', Target: '/t', ReadOnly: true, BindOptions: { ReadOnlyNonRecursive: true } },
       ],
     })
-    if (apiRank(api) < apiRank('1.44')) {
+    if (compareVersions(api, '1.44') < 0) {
       t.equal(
         await message(newer),
         `Mounts.BindOptions.ReadOnlyNonRecursive needs a Docker Engine with API 1.44 or later: this node's has ${api}`,

@@ -7,7 +7,7 @@ import { callApi } from '../../lab/engine-api.ts'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
-import { apiRank } from '../../src/worker/docker/engine-features.ts'
+import { compareVersions } from '../../src/lib/text/compare-versions.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from '../e2e/support/inside.ts'
 import { ask, askByDatagram } from '../e2e/support/outside.ts'
@@ -38,7 +38,7 @@ const versionOf = async (host: LabHost) =>
 const versions = new Map<LabHost, EngineVersion>()
 for (const host of lab.hosts) versions.set(host, await versionOf(host))
 const shown = [...versions.values()].map(({ Version, ApiVersion }) => `${Version} (API ${ApiVersion})`)
-const can = (host: LabHost): boolean => apiRank(versions.get(host)?.ApiVersion ?? '') >= apiRank(WITHOUT_IPV4_API)
+const can = (host: LabHost): boolean => compareVersions(versions.get(host)?.ApiVersion ?? '', WITHOUT_IPV4_API) >= 0
 const able = lab.hosts.filter(can)
 const unable = lab.hosts.filter((host) => !can(host))
 

@@ -5,8 +5,9 @@ import { compareNatural } from '../../lib/go-text/natural-order.ts'
 import { printTime } from '../../lib/go-text/template/value.ts'
 import { containsAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import type { Command, Context } from '../command.ts'
-import { compareVersions, DaemonError, ignoreDaemonError } from '../docker/client.ts'
+import { DaemonError, ignoreDaemonError } from '../docker/client.ts'
 import { CliError, collectErrors } from '../line/cli-error.ts'
 import {
   type Flags,

@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { AS_HEADER } from '../../api/rbac/caller.ts'
 import type { WhoamiJson } from '../../api/rbac/user-json.ts'
 import { parseExactJson } from '../../lib/encoding/exact-json.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
@@ -179,16 +180,6 @@ export function ownCommands(message: string): string {
     /(["'`])docker (?=(?:(?:swarm|node|service|stack|secret|config|network) |info\b))/g,
     `$1${PROGRAM} `,
   )
-}
-
-/** For sorting: below 0 if version `a` is older than `b` ("1.9" is older than "1.24"), 0 if they are equal. */
-export function compareVersions(a: string, b: string): number {
-  const [left, right] = [a, b].map((text) => text.split('.').map(Number)) as [number[], number[]]
-  for (let i = 0; i < Math.max(left.length, right.length); i++) {
-    const difference = (left[i] ?? 0) - (right[i] ?? 0)
-    if (difference !== 0) return difference
-  }
-  return 0
 }
 
 /** Turns the error for an object that does not exist (404) into undefined. */

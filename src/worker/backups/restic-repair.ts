@@ -2,7 +2,7 @@
 
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { type CodedError, errorMessage } from '../../lib/errors.ts'
-import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { resticFailure } from './restic-failure.ts'
 import { damageIn, type ResticSession, runCheck } from './restic-session.ts'
@@ -20,7 +20,7 @@ const NAMED_PACKS = 6
  * @param scratch a folder for the copies that restic makes of the packs that it removes
  */
 export async function removeDamagedPacks(session: ResticSession, scratch: string | undefined): Promise<void> {
-  const salvages = compareNatural(await session.version(), FIRST_SALVAGING_VERSION) >= 0
+  const salvages = compareVersions(await session.version(), FIRST_SALVAGING_VERSION) >= 0
   const rebuildIndex = (): Promise<void> => session.delete({ args: ['rebuild-index'], passesDamage: true })
   // This drops missing and truncated packs, each of which an old restic would try to read for a minute.
   if (!salvages && (await checkStructure(session))) await rebuildIndex()

@@ -11,7 +11,7 @@ import { FORMAT_TAG, type ListedSnapshot, SNAPSHOT_ID } from '../../api/backups/
 import type { BackupCommandOf, OpenedRepository } from '../../api/messages/backup-commands.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { namesIn } from '../../lib/files/names-in.ts'
-import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { orIfAbsent } from '../volumes/directories.ts'
 import { type ResticAccess, withAccess } from './restic-access.ts'
@@ -218,7 +218,7 @@ export class ResticRepository {
 
   /** Whether restic changes tags while other nodes are storing. From 0.17 on, it takes its exclusive lock although it is told not to. */
   async canRetag(): Promise<boolean> {
-    return compareNatural(await this.#restic.version(), FIRST_VERSION_THAT_LOCKS_TAGS) < 0
+    return compareVersions(await this.#restic.version(), FIRST_VERSION_THAT_LOCKS_TAGS) < 0
   }
 
   /** Stores a snapshot again with another host and time, and returns the new id. The old one stays, so a shared lock is enough. */
@@ -267,7 +267,7 @@ export class ResticRepository {
   }
 
   async keepsHoles(): Promise<boolean> {
-    return compareNatural(await this.#restic.version(), FIRST_SPARSE_VERSION) >= 0
+    return compareVersions(await this.#restic.version(), FIRST_SPARSE_VERSION) >= 0
   }
 
   /** Leaves `output` open. */

@@ -5,7 +5,7 @@ import { repositoryError } from '../../api/backups/repository-errors.ts'
 import type { ListedSnapshot } from '../../api/backups/snapshot-tags.ts'
 import { fewAtOnce } from '../../lib/async/few-at-once.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { repositoryFailure } from './restic-failure.ts'
 import { jsonIn } from './restic-runner.ts'
@@ -83,7 +83,7 @@ export async function forgetSnapshots(session: ResticSession, ids: readonly stri
 export async function removeUnreadable(session: ResticSession, among: readonly string[]): Promise<readonly string[]> {
   const ids = await unreadableAmong(session, among)
   if (ids.length === 0) return ids
-  if (compareNatural(await session.version(), FIRST_VERSION_THAT_REMOVES_UNREADABLE) >= 0) {
+  if (compareVersions(await session.version(), FIRST_VERSION_THAT_REMOVES_UNREADABLE) >= 0) {
     await session.delete({ args: ['repair', 'snapshots', '--forget', ...ids] })
     return ids
   }

@@ -4,6 +4,7 @@
 import { taskHookLabel } from '../../api/hooks/task-hooks.ts'
 import type { Task } from '../../api/objects.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { hostAddresses } from '../../overlay/report/host-facts.ts'
 import { type ObservedContainer, type ResolvedTask, taskFailed } from '../executor.ts'
 import { proxyFolder } from './caddy-admin.ts'
@@ -14,7 +15,7 @@ import type { ContainerTracker } from './container-tracker.ts'
 import { type EngineInfo, engineSecurity } from './describe-engine.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
-import { apiRank, CREATE_MOUNTPOINT_API } from './engine-features.ts'
+import { CREATE_MOUNTPOINT_API } from './engine-features.ts'
 import { hookPlan } from './hook-plan.ts'
 import { requireSameVolumes, withKeptVolumes } from './image-volumes.ts'
 import type { NetworkFiles } from './network-files.ts'
@@ -141,7 +142,7 @@ export class ContainerMaker {
     if (task.httpRole === 'proxy' && isNew)
       files.push(await proxyFolder(taskFiles, task.id, security), await tableMount(taskFiles, task.id, security))
     const dockerSocket = await socketOf(task, spec)
-    const several = apiRank(await this.#engine.apiVersion()) >= apiRank(SEVERAL_NETWORKS_API)
+    const several = compareVersions(await this.#engine.apiVersion(), SEVERAL_NETWORKS_API) >= 0
     const all = networks ? (several ? networks.endpoints : withSiblings(networks)) : []
     const atOnce = several ? all : all.slice(0, 1)
     const options: ContainerBodyOptions = {
@@ -149,7 +150,7 @@ export class ContainerMaker {
       secretVariables: secretVariables(resolved, spec),
       files: [...files, ...(networks ? await networkFiles.write(task.id, spec, networks, security) : [])],
       needsLabels: security.needsLabels,
-      lacksCreateMountpoint: apiRank(await this.#engine.apiVersion()) < apiRank(CREATE_MOUNTPOINT_API),
+      lacksCreateMountpoint: compareVersions(await this.#engine.apiVersion(), CREATE_MOUNTPOINT_API) < 0,
       defaultLogDriver: info.LoggingDriver,
       dockerSocket,
       hostAddresses,

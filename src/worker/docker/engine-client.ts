@@ -8,9 +8,9 @@ import type Docker from 'dockerode'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { responseTo } from '../../lib/net/http-exchange.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { stepAborted } from '../executor.ts'
 import { dockerOver, type EngineRequest } from './docker-over.ts'
-import { apiRank } from './engine-features.ts'
 
 /** The newest API version that this client uses, and the oldest one that it supports. */
 const API_VERSION_MAX = '1.51'
@@ -90,7 +90,7 @@ export class EngineClient {
   protected async send(asked: EngineRequest, signal: AbortSignal | undefined): Promise<IncomingMessage> {
     const own = await unlessAborted(this.apiVersion(), signal)
     if (own === undefined || signal?.aborted) throw stepAborted()
-    const version = apiRank(own) < apiRank(API_VERSION_MAX) ? own : API_VERSION_MAX
+    const version = compareVersions(own, API_VERSION_MAX) < 0 ? own : API_VERSION_MAX
     return this.#respond({ ...asked, path: `/v${version}${asked.path}` }, signal)
   }
 
@@ -104,7 +104,7 @@ export class EngineClient {
 
   async #negotiate(): Promise<string> {
     const { ApiVersion } = await over((asked) => this.#respond(asked, undefined), undefined).version()
-    if (apiRank(ApiVersion) >= apiRank(API_VERSION_MIN)) return ApiVersion
+    if (compareVersions(ApiVersion, API_VERSION_MIN) >= 0) return ApiVersion
     throw new CodedError(
       'ENGINE_TOO_OLD',
       `the Docker Engine at ${this.#address} supports API ${ApiVersion}, but ${API_VERSION_MIN} (Docker 20.10) or later is needed`,

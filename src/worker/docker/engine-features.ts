@@ -1,13 +1,8 @@
 // Rejects tasks whose spec has fields that this node's engine is too old for. Such an engine would silently ignore the fields.
 
 import type { ContainerSpec, MountSpec } from '../../api/spec.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { taskFailed } from '../executor.ts'
-
-/** Turns `1.41` into a number for comparisons. */
-export function apiRank(version: string): number {
-  const [major = '0', minor = '0'] = version.split('.')
-  return Number(major) * 1_000 + Number(minor)
-}
 
 interface Feature {
   readonly field: string
@@ -57,7 +52,7 @@ const FEATURES: readonly Feature[] = [
 export function checkFeatures(spec: ContainerSpec, engineApiVersion: string): void {
   const mounts = spec.Mounts ?? []
   const lacking = FEATURES.find(
-    ({ since, isUsedBy }) => apiRank(engineApiVersion) < apiRank(since) && mounts.some(isUsedBy),
+    ({ since, isUsedBy }) => compareVersions(engineApiVersion, since) < 0 && mounts.some(isUsedBy),
   )
   if (lacking)
     throw taskFailed(

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type Docker from 'dockerode'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type NamedContainer, restoreOwnName } from '../../overlay/driver/own-name.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
@@ -13,7 +14,6 @@ import { taskFailed } from '../executor.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
-import { apiRank } from './engine-features.ts'
 import { nodeLocalFields } from './node-local-part.ts'
 import { clusterNameOf, fallbackPartName } from './part-names.ts'
 import type { LocalNetwork } from './task-networks.ts'
@@ -270,7 +270,7 @@ export class LocalNetworks {
 
   async #checkVersion({ name }: LocalNetwork): Promise<void> {
     const version = await this.#engine.apiVersion()
-    if (apiRank(version) >= apiRank(WITHOUT_IPV4_API)) return
+    if (compareVersions(version, WITHOUT_IPV4_API) >= 0) return
     throw taskFailed(
       `network ${name} has no IPv4 subnet: it needs a Docker Engine with API ${WITHOUT_IPV4_API} or later: this node's has ${version}`,
     )

@@ -6,7 +6,7 @@ import { lstat, lutimes, rm, writeFile } from 'node:fs/promises'
 import type { Duplex } from 'node:stream'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { compareNatural } from '../../lib/go-text/natural-order.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { orIfAbsent } from './directories.ts'
 import { runProgram, startProgram } from './program.ts'
 
@@ -42,7 +42,7 @@ const PROGRESS_LINE = /\r\s*(\d+)B?\s+(\d+)%([^\r]*)/g
 /** @throws {CodedError} if rsync is missing or too old */
 export async function rsyncVersion(): Promise<string> {
   const version = /version v?(\d+\.\d+\.\d+)/.exec(await runProgram('rsync', ['--version']))?.[1] ?? '0'
-  if (compareNatural(version, OLDEST_VERSION) >= 0) return version
+  if (compareVersions(version, OLDEST_VERSION) >= 0) return version
   throw new CodedError('PROGRAM_MISSING', `rsync ${version} is too old: ${OLDEST_VERSION} or later is needed`)
 }
 

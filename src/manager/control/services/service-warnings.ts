@@ -8,6 +8,7 @@ import { serviceLabelWarnings } from '../../../api/settings/warnings.ts'
 import type { HealthConfig, ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { compareVersions } from '../../../lib/text/compare-versions.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { stepVolumeWarnings } from '../../specs/pre-start-warnings.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -91,7 +92,7 @@ function monitorWarning(what: 'update' | 'rollback', spec: ServiceSpec, detectio
   ]
 }
 
-const START_INTERVAL_SINCE = 25
+const START_INTERVAL_SINCE = '25'
 const MAX_NAMES = 3
 
 export function engineWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
@@ -109,7 +110,7 @@ export function engineWarnings(view: StoreView, spec: ServiceSpec): readonly str
   ]
 }
 
-/** Whether the node's Docker Engine is older than this major version. A version without a number, such as "dev", is not. */
-function isOlderThan({ description }: Node, major: number): boolean {
-  return Number.parseInt(description.Engine?.EngineVersion ?? '', 10) < major
+/** Whether the node's Docker Engine is older than this version. A version without a number, such as "dev", is not. */
+function isOlderThan({ description }: Node, version: string): boolean {
+  return compareVersions(description.Engine?.EngineVersion ?? '', version) < 0
 }
