@@ -282,7 +282,7 @@ t.test('a run fails when restic has replaced the key of the password, and not fo
   await shop.daily()
   repository.keys.delete(repository.addKey('of a colleague'))
   t.match(await shop.daily(), { hasFailed: false })
-  repository.keys.delete(repository.keyOf('first')!)
+  repository.keys.delete(repository.keyIdFor('first')!)
   repository.addKey('second')
   t.match(await shop.daily(), { steps: { state: { hasFailed: true, message: 'swarmctl backup password' } } })
   await shop.changePassword('first', 'second')
@@ -294,7 +294,7 @@ t.test('a change of the password names the keys of other passwords', async (t) =
   const { repository } = shop
   await shop.changePassword('first', 'second')
   t.same(shop.otherKeyIds, [])
-  repository.keys.delete(repository.keyOf('second')!)
+  repository.keys.delete(repository.keyIdFor('second')!)
   const id = repository.addKey('from restic')
   await shop.changePassword('second', 'third')
   t.same(shop.otherKeyIds, [id])
@@ -302,7 +302,7 @@ t.test('a change of the password names the keys of other passwords', async (t) =
 
 t.test('a password that was changed under 0.4.0 is noticed by the first run', async (t) => {
   const shop = await BackedUp.start(t)
-  shop.repository.keys.delete(shop.repository.keyOf('first')!)
+  shop.repository.keys.delete(shop.repository.keyIdFor('first')!)
   shop.repository.addKey('second')
   t.match(await shop.daily(), { steps: { state: { hasFailed: true } } })
   t.match(await shop.daily(), { steps: { state: { hasFailed: true } } })
@@ -321,7 +321,7 @@ t.test('wherever a change of the password fails, the old key stays until a state
     hasFailed = left < 0
     const sealed = Buffer.from(repository.content(shop.lastSnapshot('state')).files![IDENTITY_FILE]!).toString()
     t.ok(
-      repository.keyOf(sealed === sealedWith('second') ? 'second' : 'first'),
+      repository.keyIdFor(sealed === sealedWith('second') ? 'second' : 'first'),
       `command ${failing}: a password recovers`,
     )
     shop.before = () => undefined

@@ -157,7 +157,7 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
   'users stay within their rights through upgrades, restores and forced clusters': {
     simulate: SIMULATORS.rbac,
     furtherSeeds: from(2),
-    reaches: ['rbac: a label becomes a user', 'restore', 'forced cluster'],
+    reaches: ['restore', 'forced cluster'],
   },
   'a kill for memory is a stored cause': {
     simulate: causes,

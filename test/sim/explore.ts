@@ -4,10 +4,10 @@ import { caseOf, type Finding, shrink } from './cases/search.ts'
 import {
   type Breach,
   commandOf,
-  nameOf,
   readPastFailures,
   recordFailure,
   type Trial,
+  trialName,
   unclosedLine,
 } from './past-failures.ts'
 import { runTrial } from './run-trial.ts'
@@ -44,7 +44,7 @@ export async function explore(search: Search, run: typeof runTrial = runTrial): 
       if (!breach) continue
       tally.failed++
       const isKnown = unclosedLine(known, trial, breach) !== undefined
-      print(`${nameOf(trial)} breaks "${breach.check}"${isKnown ? ', as recorded' : ''}: ${breach.text}`)
+      print(`${trialName(trial)} breaks "${breach.check}"${isKnown ? ', as recorded' : ''}: ${breach.text}`)
       if (isKnown) continue
       const failure = {
         ...trial,

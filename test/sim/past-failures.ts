@@ -51,11 +51,11 @@ export function recordFailure(failure: PastFailure, path = join(projectRoot, PAS
   appendFileSync(path, `${lineBreak}${JSON.stringify(failure)}\n`)
 }
 
-export const nameOf = ({ kind, seed }: Trial): string => `${kind}:${seed ?? 'without a seed'}`
+export const trialName = ({ kind, seed }: Trial): string => `${kind}:${seed ?? 'without a seed'}`
 
 export function commandOf(trial: Trial): string {
   if (trial.kind === 'compose') return `node build/test/compose-twin/main.js --shrink ${trial.seed}`
-  if (trial.kind !== 'case') return `node build/test/sim/main.js ${nameOf(trial)}`
+  if (trial.kind !== 'case') return `node build/test/sim/main.js ${trialName(trial)}`
   const which = trial.case ? `--case '${JSON.stringify(trial.case)}'` : `--seed ${trial.seed}`
   return `node build/test/sim/cases/main.js --trace ${which}`
 }
@@ -86,7 +86,7 @@ export function objectionToLine({ verdict, harm, why }: PastFailure): string | u
 /** One line for each, the worst first. */
 export function openFailures(all: readonly PastFailure[]): readonly string[] {
   return HARMS.flatMap((harm) => all.filter((line) => line.harm === harm)).map(
-    (line) => `open (${line.harm}): ${nameOf(line)} at ${line.commit}: ${line.why}`,
+    (line) => `open (${line.harm}): ${trialName(line)} at ${line.commit}: ${line.why}`,
   )
 }
 

@@ -1,7 +1,7 @@
 // Each failure that a search has found has a verdict, and no closed one has returned (docs/design/simulator.md#verdicts).
 
 import t from 'tap'
-import { commandOf, nameOf, objectionToLine, objectionToRun, readPastFailures } from '../sim/past-failures.ts'
+import { commandOf, objectionToLine, objectionToRun, readPastFailures, trialName } from '../sim/past-failures.ts'
 import { runTrial } from '../sim/run-trial.ts'
 import { runUntraced } from '../support/untraced.ts'
 
@@ -19,6 +19,6 @@ t.test('each past failure has a verdict that holds', async (t) => {
     if (breach || line.verdict !== 'open' || line.kind === 'compose') continue
     const advice = line.case ? 'close it' : `that proves no mend, because the seed is valid only for ${line.commit}`
     // The runner shows only failures from the standard output.
-    console.error(`# ${nameOf(line)} is open, but passes: ${advice}`)
+    console.error(`# ${trialName(line)} is open, but passes: ${advice}`)
   }
 })

@@ -14,7 +14,6 @@ import { redirect } from '../../../src/manager/dispatcher/redirect.ts'
 import { Leadership } from '../../../src/manager/leadership.ts'
 import { SiteDispatch } from '../../../src/manager/proxy/site-dispatch.ts'
 import { imagesOfReleases } from '../../../src/manager/specs/release-needs.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Proposer } from '../../../src/manager/store/types.ts'
 import { SmallLog } from '../../manager/support/small-log.ts'
@@ -87,7 +86,7 @@ export class CaseCluster {
   }
 
   start(): void {
-    const cluster = aCluster({ featureLevel: OWN_FEATURE_LEVEL, volumesStay: true })
+    const cluster = aCluster({ volumesStay: true })
     const nodes = this.nodes.map(({ name }, at): Node => {
       const spec = { Role: 'worker', Availability: 'active', Labels: LABELS } as const
       return aNode(name, { spec, number: at + 1, status: { state: 'unknown', message: '', address: name } })

@@ -9,6 +9,7 @@ import {
   awaitsCheck,
   beside,
   type Container,
+  containerTitle,
   dueReplicas,
   earlier,
   fillsNode,
@@ -16,7 +17,6 @@ import {
   isFinishing,
   isMigrating,
   isUpdating,
-  nameOf,
   places,
   running,
   type Scene,
@@ -68,7 +68,12 @@ const DATA = {
     marginMs: 0,
     breach: (one) => {
       const last = earlier(one).at(-1)
-      return has(one.service, 'bind') && last && last.machine !== one.machine && `leaves the folder of ${nameOf(last)}`
+      return (
+        has(one.service, 'bind') &&
+        last &&
+        last.machine !== one.machine &&
+        `leaves the folder of ${containerTitle(last)}`
+      )
     },
   },
 
@@ -80,7 +85,7 @@ const DATA = {
       const other = beside(one).find(
         (old) => has(one.service, 'volume') || !(old.wasCutOff || old.askedBy.has('scale') || old.isOvertaken),
       )
-      return one.service.shape.order === 'stop-first' && other && `starts beside ${nameOf(other)}`
+      return one.service.shape.order === 'stop-first' && other && `starts beside ${containerTitle(other)}`
     },
   },
 
@@ -91,7 +96,7 @@ const DATA = {
     breach: ({ service, wasCutOff }, { services, nowMs, stepMs }) => {
       const emptied = services.filter((other) => sharesUploads(service, other) && other.replicas === 0)
       const last = emptied.flatMap(running).find(isFinishing)
-      return last && !wasCutOff && nowMs - stepMs > REPORT_MS && `starts beside ${nameOf(last)}`
+      return last && !wasCutOff && nowMs - stepMs > REPORT_MS && `starts beside ${containerTitle(last)}`
     },
   },
 
@@ -108,7 +113,7 @@ const DATA = {
     marginMs: 0,
     breach: (one) => {
       const older = !one.wasCutOff && earlier(one).find(({ answers }) => answers)
-      return one.writtenForMs > NEWS_MS && !isAsked(one) && older && `loses its writes to ${nameOf(older)}`
+      return one.writtenForMs > NEWS_MS && !isAsked(one) && older && `loses its writes to ${containerTitle(older)}`
     },
   },
 
@@ -132,7 +137,7 @@ const DATA = {
       const first = earlier(one).find(
         ({ image, endedBy }) => image === one.image && (!endedBy || endedBy === 'success'),
       )
-      return one.program === 'job' && first && `repeats the work of ${nameOf(first)}`
+      return one.program === 'job' && first && `repeats the work of ${containerTitle(first)}`
     },
   },
 } as const satisfies Record<string, Check>
@@ -195,7 +200,7 @@ const AVAILABILITY = {
     marginMs: RECOVERY_MS,
     breach: (service) => {
       const down = service.containers.find(({ isDownAlone }) => isDownAlone)
-      return down && !has(service, 'restart limit') && `leaves ${nameOf(down)} down`
+      return down && !has(service, 'restart limit') && `leaves ${containerTitle(down)} down`
     },
   },
 
@@ -237,7 +242,7 @@ const AVAILABILITY = {
           awaitsCheck(one) ? answersSinceMs + REPORT_MS < one.startMs : startMs + DETECTION_MS < one.startMs,
         )
       const early = service.clients.flatMap(({ targets }) => targets).find(isEarly)
-      return early && `sends clients to ${nameOf(early)}, which does not listen yet`
+      return early && `sends clients to ${containerTitle(early)}, which does not listen yet`
     },
   },
 
@@ -248,7 +253,7 @@ const AVAILABILITY = {
     breach: ({ containers, clients }) => {
       const passed = containers.find((one) => awaitsCheck(one) && !one.wasCutOff)
       const isRefused = clients.some(({ machine, targets }) => machine.isConnected && targets.length === 0)
-      return passed && isRefused && `sends no clients to ${nameOf(passed)}`
+      return passed && isRefused && `sends no clients to ${containerTitle(passed)}`
     },
   },
 
@@ -455,5 +460,5 @@ function placeCount(containers: readonly Container[]): number {
 }
 
 function list(containers: readonly Container[]): string {
-  return containers.map(nameOf).join(', ') || 'none'
+  return containers.map(containerTitle).join(', ') || 'none'
 }

@@ -3,7 +3,7 @@
 import type { Case } from './case.ts'
 import { CHECKS, type Check, type CheckName } from './checks.ts'
 import { limitsOf } from './limits.ts'
-import { type Container, nameOf, type Scene, type Service } from './scene.ts'
+import { type Container, containerTitle, type Scene, type Service } from './scene.ts'
 
 export type Moment =
   | { readonly at: 'start' | 'restart' | 'stop'; readonly one: Container }
@@ -39,7 +39,7 @@ export class Judge {
     const scene = this.#scene
     const [subject, service, who] =
       'one' in moment
-        ? [moment.one, moment.one.service, nameOf(moment.one)]
+        ? [moment.one, moment.one.service, containerTitle(moment.one)]
         : [moment.service, moment.service, moment.service.name]
     for (const [name, { at, marginMs, breach }] of this.#checks.get(service)!) {
       if (at !== moment.at || scene.nowMs - scene.surpriseMs < marginMs) continue

@@ -218,6 +218,6 @@ export function dueReplicas(service: Service, scene: Scene): number {
   return Math.min(room, wantedReplicas(service, scene) - strandedReplicas(service))
 }
 
-export function nameOf({ service, place, image, machine }: Container): string {
+export function containerTitle({ service, place, image, machine }: Container): string {
   return `${service.name}.${place} (${image} on ${machine.name})`
 }

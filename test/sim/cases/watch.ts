@@ -13,11 +13,11 @@ import {
   beside,
   type Client,
   type Container,
+  containerTitle,
   isAlone,
   isUndisturbed,
   isUpdating,
   type Machine,
-  nameOf,
   type Request,
   running,
   type Scene,
@@ -130,7 +130,7 @@ export class Watch {
       if (has(service, 'memory') && !holdsOn) client.held = targets.find(answers)
     }
     for (const one of running(service).filter((each) => reached.has(each) || (each.answers && each.owner?.hasServed))) {
-      if (!one.hasServed) this.#trace(`${nameOf(one)} serves`)
+      if (!one.hasServed) this.#trace(`${containerTitle(one)} serves`)
       one.hasServed = true
       // The other services stand for those that have no visitor during a cut.
       if (!has(service, 'memory')) continue
@@ -192,7 +192,7 @@ export class Watch {
     const { kind } = event
     const known = this.#containers.get(task.id)
     const one = known ?? this.#add(node, task)
-    this.#trace(`${nameOf(one)} ${kind}`)
+    this.#trace(`${containerTitle(one)} ${kind}`)
     for (const { id, name } of node.volumes.disks().flatMap(({ writes }) => writes)) this.#writes.set(id, name)
     node.kernel.attachmentsChanged()
     this.look()

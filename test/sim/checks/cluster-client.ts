@@ -1,7 +1,6 @@
 // What a client of the services gets. It knows what each program does from the engines, and where connections go from the kernels. From
 // the store it takes only what was asked for.
 
-import { hasFeature } from '../../../src/api/feature-levels.ts'
 import { taskHookLabel } from '../../../src/api/hooks/task-hooks.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { CLOSED_MAX_MS } from '../../../src/api/tasks/listening.ts'
@@ -186,10 +185,8 @@ export class Client {
     const isWanted = view?.get('task', task.id)?.desiredState === 'running' && !isSignalled
     const waits = isWanted && hasPassed && listenMs === undefined && hasAddress(task) && !this.#senderTo(task)
     const isAlone = waits && !this.#othersOf(task).some((other) => this.#senderTo(other.task))
-    const isUpToDate = this.#cluster.machines.every((machine) => hasFeature(machine, 'publicPorts'))
     const sinceMs = this.#withheldSinceMs.get(run) ?? nowMs
-    if (!isAlone || !isUpToDate || !this.isCalm() || taskHookLabel(task.serviceLabels))
-      this.#withheldSinceMs.delete(run)
+    if (!isAlone || !this.isCalm() || taskHookLabel(task.serviceLabels)) this.#withheldSinceMs.delete(run)
     else if (nowMs - sinceMs <= 3 * NEWS_MS) this.#withheldSinceMs.set(run, sinceMs)
     else
       throw new ClusterViolation(

@@ -13,7 +13,6 @@ import { VolumeOwnerWatch } from './cluster-volume-owners.ts'
 /** the smallest limit that a cluster can set */
 export const AUDIT_RECORDS = 100
 const ACCESS_PREFIX = 'io.swarmctl-access.'
-const RBAC_LEVEL = 9
 
 export interface WatchedRequest {
   readonly id: string
@@ -29,8 +28,6 @@ export interface WatchedRequest {
 interface Marked {
   readonly request: WatchedRequest
   readonly isRestricted: boolean
-  /** Below feature level 9 the store has no records. */
-  readonly needsRecord: boolean
 }
 
 /** The state between two events. A restore or a forced cluster begins a new history. */
@@ -57,10 +54,9 @@ export class RbacWatch {
     cluster.observers.add((event, view) => this.#observe(event, view))
   }
 
-  mark(transaction: Transaction, request: WatchedRequest, rights: Rights, view: StoreView): Transaction {
+  mark(transaction: Transaction, request: WatchedRequest, rights: Rights): Transaction {
     const id = `marker-${this.#marked.size}`
-    const needsRecord = (view.cluster()?.featureLevel ?? 0) >= RBAC_LEVEL
-    this.#marked.set(id, { request, isRestricted: rights.role !== 'admin', needsRecord })
+    this.#marked.set(id, { request, isRestricted: rights.role !== 'admin' })
     return [{ kind: 'create', object: aConfig(id) }, ...transaction, { kind: 'remove', objectKind: 'config', id }]
   }
 
@@ -145,13 +141,13 @@ export class RbacWatch {
     this.#cluster.mark(`rbac: a change by a restricted ${role}`)
   }
 
-  #checkRecord({ request: { id, text, by }, needsRecord }: Marked, events: readonly StoreEvent[]): void {
+  #checkRecord({ request: { id, text, by } }: Marked, events: readonly StoreEvent[]): void {
     const wrong = (why: string): never => violate('a change has one record', `${text}: ${why}`)
     const { committed } = this.#history
     if (committed.has(id)) wrong('it is committed twice')
     committed.add(id)
     const records = events.flatMap(({ new: next }) => (next?.kind === 'audit' ? [next] : []))
-    if (records.length !== (needsRecord ? 1 : 0)) wrong(`it has ${records.length} records`)
+    if (records.length !== 1) wrong(`it has ${records.length} records`)
     for (const { user, json } of records) {
       if (user !== by) wrong(`its record names ${user}`)
       const unnamed = events.find((event) => event.objectKind !== 'audit' && !json.includes(event.id))

@@ -1,7 +1,6 @@
 // Checks every manager's store after each entry: conditions on each state, and on each step to the next.
 
 import { PIN_LABEL } from '../../../src/api/cluster/rollout.ts'
-import { LEVELS } from '../../../src/api/feature-levels.ts'
 import { isNodeLocal } from '../../../src/api/networks/node-local-network.ts'
 import { heldVirtualIps } from '../../../src/api/object-facts.ts'
 import type { Cluster, Node, Service, Task } from '../../../src/api/objects.ts'
@@ -133,7 +132,6 @@ export class ClusterCheckers {
     if (next?.kind === 'task' && old === undefined) checkLogVersion(next, store)
     if (next?.kind === 'node') checkNode(next, store)
     if (next?.kind === 'node' && old?.kind === 'node') checkBypass(old, next)
-    if (next?.kind === 'node' && old?.kind === 'node') checkPinnedRecord(old, next, store)
     if (next?.kind !== 'task' || next.nodeId === '') return
     if (old?.kind === 'task' ? old.nodeId === '' : next.placement) checkAssignment(next, store)
     if (old?.kind === 'task' && old.status.state === 'pending' && next.status.state === 'assigned')
@@ -145,15 +143,6 @@ function checkPin(old: Cluster, next: Cluster): void {
   if (next.spec.Labels?.[PIN_LABEL] === undefined || old.spec.Labels?.[PIN_LABEL] === undefined) return
   if (next.featureLevel === old.featureLevel) return
   throw new ClusterViolation('a pinned feature level stays', `${old.featureLevel} → ${next.featureLevel}`)
-}
-
-/** A version that ignores the pin takes the cluster's level from the managers' records. */
-function checkPinnedRecord(old: Node, next: Node, store: Store): void {
-  const cluster = store.cluster()
-  if (cluster?.spec.Labels?.[PIN_LABEL] === undefined || cluster.featureLevel >= LEVELS.pin) return
-  const [before = 0, after = 0] = [old.manager?.featureLevel, next.manager?.featureLevel]
-  if (after <= Math.max(before, cluster.featureLevel)) return
-  throw new ClusterViolation('an old version can return under a pin', `${next.id}: level ${before} → ${after}`)
 }
 
 function checkBypass(old: Node, next: Node): void {

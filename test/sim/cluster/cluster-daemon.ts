@@ -52,14 +52,11 @@ export interface DaemonOptions {
   readonly dataPlane: SimulatedDataPlane
   readonly witness: WitnessHost
   readonly volumes: NodeVolumes
-  /** undefined for a swarmd that is too old for backups */
-  readonly backups: NodeBackups | undefined
-  /** undefined for a swarmd that is too old for links */
-  readonly peerSockets: PeerSockets | undefined
+  readonly backups: NodeBackups
+  readonly peerSockets: PeerSockets
   readonly raftDisk: SimulatedDisk
   readonly workerDisk: SimulatedDisk
-  /** undefined for a swarmd that is too old to resume tasks */
-  readonly sealedFiles: SealedFiles | undefined
+  readonly sealedFiles: SealedFiles
   /** the managers to contact first */
   readonly managers: readonly ManagerAddress[]
   /** writes the membership file, which outlives the worker's storage */
@@ -99,7 +96,7 @@ export class Daemon {
       dataPlane,
       witness: options.witness,
       volumes: options.volumes,
-      ...(options.backups && { backups: options.backups }),
+      backups: options.backups,
       lookAtSources: async (paths) =>
         Object.fromEntries(
           paths.map((path) => [path, path === PICKY_PATH && options.host !== PICKY_HOST ? 'missing' : 'local']),

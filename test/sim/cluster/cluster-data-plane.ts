@@ -53,7 +53,6 @@ function expectedPeers(store: Store, nodeId: string): readonly DataPlaneRecord[]
     node.role === 'manager' ||
     node.manager !== undefined ||
     node === narrowest ||
-    (node.dataPath !== undefined && !node.dataPath.takesSparsePeers) ||
     networksOf(store, node.id, nodeId).includes(store.ingressNetwork()?.id ?? '')
   const own = networksOf(store, nodeId).filter((id) => deriveRecord(store, { kind: 'overlay-network', id }))
   const needsAll = !isSparse || nodes.some((node) => node.id === nodeId && talksToAll(node))

@@ -1,7 +1,6 @@
 // No write of a service takes an alias, a virtual address or a published port from a task that is meant to run, unless another
 // service asks for that address.
 
-import { hasFeature } from '../../../src/api/feature-levels.ts'
 import { staticAddresses } from '../../../src/api/networks/static-addresses.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { deriveRecord } from '../../../src/manager/dispatcher/data-plane-records.ts'
@@ -11,7 +10,7 @@ import { ClusterViolation } from '../world/cluster-violation.ts'
 
 /** @throws {ClusterViolation} */
 export function checkLiveSpecs(old: Service, next: Service, view: StoreView): void {
-  if (!hasFeature(view.cluster(), 'liveSpecs') || next.jobStatus) return
+  if (next.jobStatus) return
   // A user may choose another address without replacing a task.
   const mayMove = staticAddresses(next.spec.Labels).length > 0
   for (const task of view.tasksOfService(next.id).filter(isRunning)) {

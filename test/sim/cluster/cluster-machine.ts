@@ -28,9 +28,6 @@ import { Daemon, type NodeFiles } from './cluster-daemon.ts'
 import { behaviourOf, type Registry } from './cluster-programs.ts'
 import type { SessionWatch } from './cluster-sessions.ts'
 
-/** the feature level of a machine that has not been upgraded */
-const OLD_FEATURE_LEVEL = 5
-
 export interface MachineOptions extends Pick<SocketsOptions, 'mark' | 'fail'> {
   readonly host: string
   /** Any other machine that is taken for a clone fails the run. */
@@ -72,6 +69,8 @@ export class SimMachine {
   readonly #witness: SimulatedWitness
   files: NodeFiles | undefined
   sealed = new MemorySealedFiles()
+  /** of the installed swarmd, which runs this build's code at any level */
+  featureLevel = OWN_FEATURE_LEVEL
   #startMs = 0
   #managers: readonly ManagerAddress[] = []
   #running: Running | undefined
@@ -153,8 +152,9 @@ export class SimMachine {
     return this.#clock.isStalled
   }
 
-  get featureLevel(): number {
-    return this.volumes.isOld ? OLD_FEATURE_LEVEL : OWN_FEATURE_LEVEL
+  /** Whether it has not been upgraded yet. */
+  get isOld(): boolean {
+    return this.featureLevel < OWN_FEATURE_LEVEL
   }
 
   /** Whether this swarmd knows that a manager is or was at the address. */
@@ -202,7 +202,7 @@ export class SimMachine {
     this.onErase()
     this.volumes.erase()
     this.engine.images.clear()
-    this.volumes.isOld = false
+    this.featureLevel = OWN_FEATURE_LEVEL
   }
 
   /** The machine is in no cluster any more, and keeps nothing but its volumes and copies. No swarmd may run. */
@@ -268,7 +268,7 @@ export class SimMachine {
   /** Sends SIGTERM and resolves when swarmd has ended. */
   async terminate(): Promise<void> {
     const running = this.#running
-    if (!this.volumes.isOld) await running?.daemon.depart()
+    await running?.daemon.depart()
     if (this.#running === running) await this.stop()
   }
 
@@ -359,11 +359,11 @@ export class SimMachine {
       dataPlane: this.dataPlane,
       witness: this.#witness,
       volumes: this.volumes,
-      backups: this.volumes.isOld ? undefined : this.#backups,
-      peerSockets: this.volumes.isOld ? undefined : this.sockets.of(this.ip, { ...this.files! }),
+      backups: this.#backups,
+      peerSockets: this.sockets.of(this.ip, { ...this.files! }),
       raftDisk: this.raftDisk,
       workerDisk: this.workerDisk,
-      sealedFiles: this.volumes.isOld ? undefined : this.sealed,
+      sealedFiles: this.sealed,
       managers: this.#managers,
       saveManagers: (managers) => {
         this.#managers = managers

@@ -1,7 +1,6 @@
 // While an update is paused, a slot that it has not reached keeps its version, whatever replaces its task: a crash, a reboot, a drain or a
 // move. docs/reference/updates.md names the exceptions.
 
-import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { isRepeatable } from '../../../src/manager/orchestrator/kept-version.ts'
 import { wasAssigned } from '../../../src/manager/placement/disk-pressure-filter.ts'
@@ -23,7 +22,7 @@ export class PausedUpdateWatch {
   observe({ id, old, new: next }: StoreEvent, view: StoreView): void {
     const serviceId = next?.kind === 'task' ? next.serviceId : id
     const service = view.get('service', serviceId)
-    if (!service || !isPaused(service.updateStatus?.State) || !hasFeature(view.cluster(), 'safeUpdates')) {
+    if (!service || !isPaused(service.updateStatus?.State)) {
       this.#unreached.delete(serviceId)
       return
     }

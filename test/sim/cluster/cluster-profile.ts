@@ -54,7 +54,7 @@ export interface ClusterProfile {
   readonly rebootsWorker: boolean
   /** the cable of the leader is cut before the faults begin, and then those of all workers */
   readonly cutsCables: boolean
-  /** all machines begin at feature level 5, and are upgraded one by one */
+  /** all machines begin as nodes of 0.9.0, and are upgraded one by one */
   readonly startsOld: boolean
   /** that upgrade pins the feature level, as `cluster upgrade` does; one by hand does not */
   readonly pinsLevel: boolean

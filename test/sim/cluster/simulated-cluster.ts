@@ -1,5 +1,6 @@
 // The machines, network and time of one simulated run, and its first failure. Everything else in a run acts on this or watches it.
 
+import { OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Manager } from '../../../src/manager/manager.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
@@ -154,10 +155,9 @@ export class SimulatedCluster {
       fail: (violation) => this.fail(violation),
       onFailure: (_machine, error) => unseen(`swarmd on ${host} ended: ${stackOf(error)}`),
     })
-    machine.volumes.isOld = startsOld
-    // two kinds of workers that every node has to know
+    if (startsOld) machine.featureLevel = OLDEST_LEVEL
+    // Every node has to know the one with the lowest MTU.
     if (host === 'w4') machine.dataPlane.say({ mtu: 1400 })
-    if (host === 'w6') machine.dataPlane.say({ takesSparsePeers: false })
     return machine
   }
 

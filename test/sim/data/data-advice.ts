@@ -61,11 +61,7 @@ export class DataAdvice {
     if (this.#isBusy()) return open
     const calmMs = nowMs - this.#actedMs
     // The operator tries the new version before `--finish`, long enough for a level to rise that is not pinned.
-    if (
-      pinsLevel(view.cluster()?.spec) &&
-      calmMs < TIMEOUT_MS &&
-      !cluster.machines.some(({ volumes }) => volumes.isOld)
-    )
+    if (pinsLevel(view.cluster()?.spec) && calmMs < TIMEOUT_MS && !cluster.machines.some(({ isOld }) => isOld))
       return open
     const operation =
       chore ?? (isChecked ? (this.#afterRefusal(waiting) ?? this.#advised(view, waiting, calmMs)) : undefined)
@@ -99,7 +95,7 @@ export class DataAdvice {
   #chore(leader: SimMachine, view: StoreView): Operation | undefined {
     const { cluster } = this.#formation
     const commands = this.#commands
-    const old = cluster.machines.find(({ volumes }) => volumes.isOld)
+    const old = cluster.machines.find(({ isOld }) => isOld)
     if (old) return commands.upgrade(old)
     if (pinsLevel(view.cluster()?.spec)) return commands.pinLevel(false)
     const idle = cluster.machines.find(({ files }) => !files)

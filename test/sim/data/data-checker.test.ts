@@ -7,7 +7,6 @@ import type { Labels, MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { KEPT_LABEL, WAIT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import { newVolume } from '../../../src/manager/volumes/claims/binding.ts'
 import { aCluster, aNode, aService, aTask, statusOf } from '../../support/objects.ts'
@@ -43,7 +42,7 @@ class Play {
       for (const event of events)
         for (const observe of this.cluster.observers) this.cluster.guard(() => observe(event, this.#store))
     })
-    const cluster = aCluster({ featureLevel: OWN_FEATURE_LEVEL })
+    const cluster = aCluster()
     this.put(cluster)
     this.put(aService('db', { spec: { Name: 'db', TaskTemplate: this.#template(false), ...spec } }))
     for (const machine of this.cluster.machines) {

@@ -100,11 +100,7 @@ export class DataChecker {
       // A task may have started on the replaced data while the command waited for a node.
       const isReplaced = (claim: Claim): boolean => claim.writes !== contentsAt(machine, claim.name)
       this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)).filter(isReplaced))
-      if (contentsAt(machine, name) === writes)
-        this.#claims.choose(
-          ofLine.filter((claim) => !this.#claims.lacksLineage(claim, true)),
-          { writes, machine, nodeId },
-        )
+      if (contentsAt(machine, name) === writes) this.#claims.choose(ofLine, { writes, machine, nodeId })
     }
     return { refused, done }
   }
@@ -208,12 +204,7 @@ export class DataChecker {
       // A node that was removed has only an id, and the node of a copy that a restored store has found has no name at all.
       const called = cluster.machines.find(({ host }) => host === promiseOf(start.task)?.host)
       const isCalledLost = verdict.kind === 'recovery' && (!called || called === holder)
-      if (
-        !isCalledLost &&
-        since.rewinds < cluster.rewinds &&
-        isSameLine(found, writes) &&
-        !this.#claims.lacksLineage(verdict.from)
-      )
+      if (!isCalledLost && since.rewinds < cluster.rewinds && isSameLine(found, writes))
         this.#divergences.leftBehind(mount.name, writes)
     }
     if (recovered.length > 0) cluster.mark('start on a copy')

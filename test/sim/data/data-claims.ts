@@ -3,7 +3,6 @@
 
 import type { DataMount } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { isLive } from '../../../src/manager/tasks/slots.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
@@ -29,8 +28,6 @@ export interface Claim extends Place {
   readonly nodeId: string
   /** A task that was assigned before this is left over on a node that was out of reach, and its writes do not count. */
   readonly since: Assignment
-  /** The slot's last task started before its node or the cluster was upgraded from 0.2.0. */
-  readonly isOld?: boolean
   /** how many writes the data had when the slot first started on it */
   readonly foundLength?: number
   /** other data on which the slot has started with a notice */
@@ -127,7 +124,7 @@ export class Claims {
   /** These slots may start on any data. Returns a function that takes this back. */
   giveUp(places: readonly Place[]): () => void {
     const since = { atMs: this.#cluster.clock.nowMs(), rewinds: this.#cluster.rewinds }
-    const before = new Map(places.map((place) => [keyOf(place), this.#claims.get(keyOf(place))]))
+    const before = new Map(places.map((place) => [placeKey(place), this.#claims.get(placeKey(place))]))
     for (const claim of before.values()) if (claim) this.#givenUp.add(claim)
     const nothing = { writes: undefined, machine: undefined, nodeId: '', service: '' }
     for (const { name, slot } of places) this.#set({ name, slot, ...nothing, since })
@@ -145,7 +142,7 @@ export class Claims {
   choose(places: readonly Place[], data: Pick<Claim, 'writes' | 'machine' | 'nodeId'>): void {
     for (const place of places) {
       // A task may have started on the other data while the command ran.
-      const open = this.#claims.get(keyOf(place))
+      const open = this.#claims.get(placeKey(place))
       if (open) this.#set({ ...open, ...data })
     }
   }
@@ -154,12 +151,12 @@ export class Claims {
   writerStarts(start: Start): Verdict {
     const { machine, task, mount, assignment } = start
     const found = contentsAt(machine, mount.name)
-    const claim = this.#claims.get(keyOf({ name: mount.name, slot: task.slot }))
+    const claim = this.#claims.get(placeKey({ name: mount.name, slot: task.slot }))
     if (claim && assignment.atMs < claim.since.atMs) return { kind: 'left over' }
     if (!claim?.writes && isBorrowing(task)) return { kind: 'fine' }
     if (claim?.writes && contains(found, claim.writes)) return this.#adopt(start, claim, { kind: 'fine' })
     if (!claim) return this.#adopt(start, undefined, { kind: 'fine' })
-    const ownKey = `${task.serviceName} ${keyOf(claim)}`
+    const ownKey = `${task.serviceName} ${placeKey(claim)}`
     const isOfOtherService = claim.service !== task.serviceName && start.view.byName('service', claim.service)
     if (isOfOtherService && task.slot > 1 && !mount.isPerSlot && this.#isOn('volume', claim)) {
       this.#beside.set(ownKey, found)
@@ -181,7 +178,7 @@ export class Claims {
       return this.#adopt(start, claim, { kind: 'unknown', from: claim })
     if (this.#returnsToGivenUp(found, claim)) return this.#adopt(start, undefined, { kind: 'fine' })
     const isReplaced = this.#isOn('kept', claim) && !this.#isOn('volume', claim)
-    if (isReplaced && (isTold || this.lacksLineage(claim, true) || (claim.standIn && contains(found, claim.standIn)))) {
+    if (isReplaced && (isTold || (claim.standIn && contains(found, claim.standIn)))) {
       this.#cluster.mark('start after the data of a slot was replaced')
       return this.#adopt(start, undefined, { kind: 'fine' })
     }
@@ -212,14 +209,6 @@ export class Claims {
       (isSameLine(found, claim.writes ?? []) && (hasNotice || this.#isTold(claim) || this.isRecovered(claim)))
     if (claims.length > 0 && !claims.some(allows)) throw violation(start, claims[0]!)
     if (found.length > 0) this.#cluster.mark('reader starts on data')
-  }
-
-  /**
-   * A known limit: 0.2.0 stores no lineage, so only the store says whose data it is. A restore loses that, and so does a further replica
-   * whose data is replaced or chosen.
-   */
-  lacksLineage({ isOld = false, since, slot }: Claim, isReplaced = false): boolean {
-    return exempts(this.#cluster, 'noLineage', isOld && (isReplaced ? slot > 1 : since.rewinds < this.#cluster.rewinds))
   }
 
   /** A renamed service may number the volumes of one name anew, as long as its first slot gets no younger data than before. */
@@ -270,16 +259,15 @@ export class Claims {
   }
 
   /** Slots that have shared a disk share its successor too, if it has one. */
-  #adopt({ machine, task, mount, assignment, view }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
+  #adopt({ machine, task, mount, assignment }: Start, former: Claim | undefined, verdict: Verdict): Verdict {
     const { name } = mount
-    const isOld = machine.volumes.isOld || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL
-    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, serviceId: task.serviceId, isOld }
+    const place = { writes: contentsAt(machine, name), machine, nodeId: task.nodeId, serviceId: task.serviceId }
     const isGone = verdict.kind === 'unknown' && !isSameLine(place.writes, verdict.from.writes ?? [])
     const sharers = this.named(name).filter(
       ({ writes }) => writes && writes === former?.writes && writes !== place.writes && !isGone,
     )
     const foundLength = (slot: number): number => {
-      const before = this.#claims.get(keyOf({ name, slot }))
+      const before = this.#claims.get(placeKey({ name, slot }))
       return before?.writes && isSameLine(place.writes, before.writes)
         ? Math.min(before.foundLength ?? 0, place.writes.length)
         : place.writes.length
@@ -300,7 +288,6 @@ export class Claims {
     const disks = allDisks(machines).filter(({ kind }) => kind !== 'kept')
     if (since.rewinds === rewinds)
       return view.get('node', nodeId) || disks.some((disk) => isSameLine(disk.writes, writes)) ? writes : []
-    if (this.lacksLineage(claim)) return []
     const lengths = disks
       .filter(({ machine: { files } }) => files && this.#awaited.has(files.nodeId) && view.get('node', files.nodeId))
       .map((disk) => commonLength(disk.writes, writes))
@@ -344,7 +331,7 @@ export class Claims {
   }
 
   #set(claim: Claim): void {
-    this.#claims.set(keyOf(claim), claim)
+    this.#claims.set(placeKey(claim), claim)
   }
 }
 
@@ -352,7 +339,7 @@ function isBorrowing({ volumeNotice = '' }: Task): boolean {
   return volumeNotice.startsWith('runs without its own data')
 }
 
-function keyOf({ name, slot }: Place): string {
+function placeKey({ name, slot }: Place): string {
   return `${name} ${slot}`
 }
 

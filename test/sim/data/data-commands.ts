@@ -17,6 +17,7 @@ import { pruneVolumes, removeVolume, surveyAll } from '../../../src/manager/cont
 import { rememberSource } from '../../../src/manager/control/volumes/volume-source.ts'
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../../src/manager/control/volumes/volumes.ts'
 import { find } from '../../../src/manager/store/lookup.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
 import { updateTo } from '../../../src/manager/store/types.ts'
 import { replicas } from '../../../src/manager/tasks/service-settings.ts'
@@ -219,7 +220,7 @@ export class DataCommands {
   upgrade(machine: SimMachine): Operation {
     return this.command('upgrade', machine.host, async () => {
       if (machine.up) await this.#occupy(machine, () => machine.stop())
-      machine.volumes.isOld = false
+      machine.featureLevel = OWN_FEATURE_LEVEL
       machine.start()
     })
   }

@@ -55,10 +55,6 @@ export class Deletions {
     for (const gone of before) {
       if (gone.writes.length === 0 || disks.some(({ writes }) => writes === gone.writes)) continue
       const isLast = !disks.some(({ writes }) => contains(writes, gone.writes))
-      if (isLast && isOverwritten(gone, disks)) {
-        this.#cluster.mark('copy of an old swarmd overwritten')
-        continue
-      }
       if (isLast && !this.#isExcused(gone)) {
         const what = gone.kind === 'copy' ? `a copy of ${gone.writes[0]?.name}` : gone.name
         throw new ClusterViolation('the last data is never deleted', `${what} on ${gone.machine.host} is gone`)
@@ -76,11 +72,4 @@ export class Deletions {
       return copiesOf.includes(name) || contents.some((one) => isSameLine(one, writes))
     })
   }
-}
-
-/** A known limit: without lineages, a later copy of the line replaces an earlier one, even across a recovery. */
-function isOverwritten({ isMute, machine, writes }: PlacedDisk, disks: readonly PlacedDisk[]): boolean {
-  const isLater = (other: Contents): boolean =>
-    isSameLine(other, writes) && other.at(-1)!.wallMs > writes.at(-1)!.wallMs
-  return isMute === true && disks.some((disk) => disk.machine === machine && isLater(disk.writes))
 }

@@ -6,7 +6,6 @@ import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 
 /** How the entry of each limit in docs/reference/known-limits.md begins. */
 export const LIMIT_ROWS = {
-  noLineage: 'Data that was last written under 0.2.0',
   lateSharer: 'After a restore, a replica may not return to a volume that it has shared',
   givenBack: 'A restore returns a replica to a volume that you gave up',
   outOfSight: 'After a restore, a task may not wait for a silent node',

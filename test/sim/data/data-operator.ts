@@ -1,7 +1,6 @@
 // An operator who draws from everything that swarmctl can do to data, at any moment and without regard for what is going on.
 
 import { pinsLevel } from '../../../src/api/cluster/rollout.ts'
-import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
@@ -25,7 +24,6 @@ export interface DataOperatorOptions {
 /** Each operation with its weight. */
 type Choices = readonly (readonly [number, () => Operation])[]
 
-const NEW_LABELS_LEVEL = 6
 const MAX_STACKS = 2
 const TYPING_MS = 500
 const RUNNING_MS = 4_000
@@ -49,15 +47,8 @@ export class DataOperator {
     const { profile, machines } = this.#cluster
     const random = this.#random
     if (this.#stacks.length < Math.min(profile.maxServices, MAX_STACKS)) {
-      const hasNewLabels = (view.cluster()?.featureLevel ?? 0) >= NEW_LABELS_LEVEL
-      this.#stacks.push(
-        drawStack(`db${this.#stacks.length + 1}`, random, hasNewLabels, hasFeature(view.cluster(), 'keptHostNames')),
-      )
-      return this.#deploy(
-        this.#stacks.at(-1)!,
-        'a',
-        this.#stacks.length > 1 && hasFeature(view.cluster(), 'projectFiles'),
-      )
+      this.#stacks.push(drawStack(`db${this.#stacks.length + 1}`, random))
+      return this.#deploy(this.#stacks.at(-1)!, 'a', this.#stacks.length > 1)
     }
     const stack = this.#pick(this.#stacks)!
     const writer = writerOf(view, stack)
@@ -66,7 +57,7 @@ export class DataOperator {
     if (reader && !readerOf(view, stack) && random.float() < 0.6)
       return this.#commands.command('service create', `${reader.Name}`, (context) => createService(context, reader, ''))
     if (calm) return this.#weighted(this.#harmless())
-    const old = this.#pick(machines.filter(({ volumes }) => volumes.isOld))
+    const old = this.#pick(machines.filter(({ isOld }) => isOld))
     const isPinned = pinsLevel(view.cluster()?.spec)
     const needsPin = profile.pinsLevel && !isPinned
     if (old && random.float() < 0.25) return needsPin ? this.#commands.pinLevel(true) : this.#commands.upgrade(old)

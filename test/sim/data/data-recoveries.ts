@@ -7,7 +7,6 @@ import type { Labels } from '../../../src/api/spec.ts'
 import { WAIT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { durationMs } from '../../../src/lib/go-text/units.ts'
 import { parseTime } from '../../../src/lib/time/clock.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
@@ -50,11 +49,11 @@ export class Recoveries {
 
   look(view: StoreView): void {
     const nowMs = this.#cluster.clock.nowMs()
-    for (const [{ on, up, files, isStalled, engine, volumes }, times] of this.#times) {
+    for (const [{ on, up, files, isStalled, engine }, times] of this.#times) {
       if (on) times.onMs = nowMs
       const isDown = view.get('node', files?.nodeId ?? '')?.status.state === 'down'
       if (isDown || nowMs - times.onMs > NOTICED_OUTAGE_MS) times.awayMs = nowMs
-      if (!up || isStalled || !engine.up || volumes.isOld) times.unableMs = nowMs
+      if (!up || isStalled || !engine.up) times.unableMs = nowMs
     }
   }
 
@@ -72,7 +71,7 @@ export class Recoveries {
       this.#apart.add(spec.Name)
     }
     if (move?.cause !== 'failover') return
-    if (!holder || !target || !service || view.cluster()?.featureLevel !== OWN_FEATURE_LEVEL) return
+    if (!holder || !target || !service) return
     this.#automatic.add(spec.Name)
     const upMs = cluster.clock.nowMs() - this.#times.get(target)!.awayMs
     if (upMs + SLACK_MS < limitMs(service.spec.Labels, WAIT_LABEL, 0))

@@ -25,28 +25,19 @@ export interface DataStack {
 const RESTART_DELAY_NANOS = 1e9
 const OF_UP: Labels = { 'io.swarmctl.first-start': '0s', 'io.swarmctl.image-volumes': 'keep' }
 
-/**
- * @param hasNewLabels whether the cluster accepts the labels of feature level 6
- * @param keepsHostnames whether its replicas may keep their host names
- */
-export function drawStack(
-  name: string,
-  random: SeededRandom,
-  hasNewLabels: boolean,
-  keepsHostnames = false,
-): DataStack {
+export function drawStack(name: string, random: SeededRandom): DataStack {
   const chance = (share: number): boolean => random.float() < share
   const copies = chance(0.35) ? 0 : 1 + random.below(2)
   const everySeconds = 5 + random.below(20)
-  const isFenced = hasNewLabels && copies > 0 && chance(0.3)
+  const isFenced = copies > 0 && chance(0.3)
   const isStartFirst = chance(0.3)
   const Labels: Labels = {
     [COPIES_LABEL]: `${copies}`,
     [COPY_EVERY_LABEL]: `${everySeconds}s`,
     [COPY_MAX_PAUSE_LABEL]: '3s',
     ...(isFenced && { [FENCE_LABEL]: 'true' }),
-    ...(hasNewLabels && chance(0.3) && { [MAX_AGE_LABEL]: `${everySeconds + 15}s` }),
-    ...(hasNewLabels && chance(isStartFirst ? 0.5 : 0.1) && { [WRITERS_LABEL]: '1' }),
+    ...(chance(0.3) && { [MAX_AGE_LABEL]: `${everySeconds + 15}s` }),
+    ...(chance(isStartFirst ? 0.5 : 0.1) && { [WRITERS_LABEL]: '1' }),
   }
   const slot = chance(0.4) ? '-{{.Task.Slot}}' : ''
   const Mounts = (chance(0.3) ? ['data', 'log'] : ['data']).map(
@@ -58,7 +49,7 @@ export function drawStack(
     }),
   )
   const service = (mounts: readonly MountSpec[], constraint: string | false): ServiceSpec => ({
-    Labels: { [VOLUMES_LABEL]: 'stay', [WAIT_LABEL]: `${waitSeconds}s`, ...(keepsHostnames && !isStartFirst && OF_UP) },
+    Labels: { [VOLUMES_LABEL]: 'stay', [WAIT_LABEL]: `${waitSeconds}s`, ...(!isStartFirst && OF_UP) },
     TaskTemplate: {
       ContainerSpec: { Image: `${chance(0.5) ? 'stubborn' : 'good'}:0`, Mounts: mounts },
       RestartPolicy: { Condition: 'any', Delay: RESTART_DELAY_NANOS },

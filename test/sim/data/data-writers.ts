@@ -19,7 +19,7 @@ export function checkWriters(start: Start, times: TaskTimes): boolean {
   if (!rival) return others.length > 0
   throw new ClusterViolation(
     'one writer at a time',
-    `${nameOf(task)} starts while ${nameOf(rival)} writes to ${mount.name} on ${machine.host}`,
+    `${taskTitle(task)} starts while ${taskTitle(rival)} writes to ${mount.name} on ${machine.host}`,
   )
 }
 
@@ -40,6 +40,6 @@ function onlyShares({ task, mount, assignment, view }: Start, retired: Task, tim
   return retired.slot !== task.slot && task.origin?.predecessorId !== undefined
 }
 
-function nameOf({ serviceName, slot, id }: Task): string {
+function taskTitle({ serviceName, slot, id }: Task): string {
   return `${serviceName}.${slot} (${id})`
 }

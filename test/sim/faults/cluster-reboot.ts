@@ -10,9 +10,9 @@ export async function rebootWorker(cluster: SimulatedCluster, random: SeededRand
   const stateOf = (nodeId = ''): string | undefined =>
     cluster.leader()?.manager?.store.get('node', nodeId)?.status.state
   const worker = cluster.machines.find(
-    ({ manager, busy, volumes, files }) => !manager && !busy && !volumes.isOld && stateOf(files?.nodeId) === 'ready',
+    ({ manager, busy, files }) => !manager && !busy && stateOf(files?.nodeId) === 'ready',
   )
-  if (!worker || cluster.machines.some(({ volumes }) => volumes.isOld)) return
+  if (!worker) return
   const { host, files } = worker
   const awayMs = 10_000 + random.below(30_000)
   const observer: Observer = ({ new: next }) => {

@@ -6,6 +6,7 @@ import { allObjects } from '../../../src/api/kinds/kinds.ts'
 import { createKey, createRequest } from '../../../src/lib/crypto/x509.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { restoredCluster } from '../../../src/manager/membership/restored-cluster.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import { issueCertificate } from '../cluster/cluster-certificate.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
@@ -102,7 +103,7 @@ export class Rewinds {
     const certificate = issueCertificate(state.objects.find((object) => object.kind === 'cluster')!)
     cluster.rewind([])
     machine.busy = true
-    machine.volumes.isOld = false
+    machine.featureLevel = OWN_FEATURE_LEVEL
     const files = { nodeId, clusterId, raftId, certificate, role: 'manager' as const, joined: true }
     await this.#continueWith(machine, machine.bootstrap(state, files))
   }

@@ -66,7 +66,7 @@ export class SimulatedBackups implements NodeBackups {
     if (isNew && !creates) throw repositoryError('REPOSITORY_MISSING', 'there is no repository at this address')
     if (isNew) repository.addKey(access.password)
     repository.id ??= repository.newId()
-    const passwordKeyId = repository.keyOf(access.password)
+    const passwordKeyId = repository.keyIdFor(access.password)
     if (!passwordKeyId) throw repositoryError('REPOSITORY_PASSWORD', 'wrong password')
     const opened = { id: repository.id, isNew, ...(command.namesKey && { passwordKeyId }) }
     return addedPassword === undefined ? opened : { ...opened, keyId: repository.addKey(addedPassword) }
@@ -89,7 +89,7 @@ export class SimulatedBackups implements NodeBackups {
   async storeVolumes(command: BackupCommandOf<'store-volumes'>, signal: AbortSignal): Promise<StoredVolumes> {
     const { volumes } = this.#options
     const isTorn = ({ source: { name } }: VolumeToStore): boolean =>
-      command.takesFailures === true && volumes.tooLarge.has(name) && volumes.writersOf(name).length > 0
+      volumes.tooLarge.has(name) && volumes.writersOf(name).length > 0
     const whole = command.volumes.filter((one) => !isTorn(one))
     const contents = await volumes.read(
       whole.map(({ source }) => source),
@@ -248,7 +248,7 @@ export class SimulatedBackups implements NodeBackups {
 
   async #reach({ id, password }: KnownRepository, signal: AbortSignal): Promise<void> {
     await this.#work(signal)
-    if (id !== this.#repository.id || !this.#repository.keyOf(password))
+    if (id !== this.#repository.id || !this.#repository.keyIdFor(password))
       throw repositoryError('REPOSITORY_OTHER', 'the address leads to another repository')
   }
 

@@ -63,7 +63,7 @@ export class SimulatedRepository {
     return id
   }
 
-  keyOf(password: string): string | undefined {
+  keyIdFor(password: string): string | undefined {
     return [...this.keys].find(([, one]) => one === password)?.[0]
   }
 

@@ -48,8 +48,6 @@ export interface Disk {
   /** for a copy: the id under which the node has it */
   readonly name: string
   readonly writes: readonly Write[]
-  /** a copy that an old swarmd has made, which cannot say what it is */
-  readonly isMute?: boolean
 }
 
 interface Stored {
@@ -73,8 +71,6 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly volumes = new Map<string, Stored>()
   readonly running = new Map<string, Task>()
   isDiskFull = false
-  /** The machine's swarmd has not been upgraded: it has feature level 5. */
-  isOld = false
   /** names of the volumes whose last changes take longer to send than any pause */
   readonly tooLarge = new Set<string>()
   /** called when a container with volumes starts, before its first write */
@@ -117,8 +113,8 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const [name, { labels, writes }] of this.volumes)
       found.push({ kind: labels[KEPT_LABEL] === undefined ? 'volume' : 'kept', name, writes })
     for (const [name, all] of this.#copies)
-      for (const [key, { writes, lineage }] of all)
-        if (key !== 'incoming' && !isDownloadId(name)) found.push({ kind: 'copy', name, writes, isMute: !lineage })
+      for (const [key, { writes }] of all)
+        if (key !== 'incoming' && !isDownloadId(name)) found.push({ kind: 'copy', name, writes })
     return found
   }
 
@@ -206,7 +202,7 @@ export class SimulatedVolumes implements NodeVolumes {
     const copies = [...this.#copies.keys()].map((id) => {
       const whole = this.#whole(id)
       const details = [...whole.values()].map(({ takenAt, lineage }) => ({ takenAt, lineage }))
-      return { id, generations: [...whole.keys()], ...(!this.isOld && { details }) }
+      return { id, generations: [...whole.keys()], details }
     })
     await sleep(this.#clock, this.#random.float() * 200)
     return { volumes, copies, problem: '', rsync: '3.2.7', hasReflinks: false, freeBytes: 1 }
@@ -231,7 +227,7 @@ export class SimulatedVolumes implements NodeVolumes {
     const lengths = (): string => names.map((name) => this.volumes.get(name)?.writes.length).join()
     const before = lengths()
     this.#freezes.add(names)
-    const readers = maxPauseMs > 0 && !this.isOld ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+    const readers = maxPauseMs > 0 ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
     for (const name of names) if (readers) this.#readers.set(name, readers)
     try {
       const released = whileFrozen()
@@ -267,21 +263,16 @@ export class SimulatedVolumes implements NodeVolumes {
   async receive({ volume, keep }: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
     const copies = this.#copies.get(volume.id) ?? new Map<number | 'incoming', Copy>()
     const lineages = new Map([...this.#whole(volume.id)].map(([generation, { lineage }]) => [generation, lineage]))
-    const reusable = this.isOld ? [...lineages.keys()].filter((key) => key < keep) : reusableGenerations(lineages, keep)
-    for (const generation of reusable) copies.delete(generation)
+    for (const generation of reusableGenerations(lineages, keep)) copies.delete(generation)
     const torn = { writes: [{ id: 'torn', name: volume.name, wallMs: 0 }], takenAt: '', lineage: undefined }
     this.#copies.set(volume.id, copies.set('incoming', torn))
-    const copied = [...this.#whole(volume.id).values()].flatMap((copy) => (this.isOld ? [] : (copy.lineage ?? [])))
+    const copied = [...this.#whole(volume.id).values()].flatMap((copy) => copy.lineage ?? [])
     const { untilMs, lineage } = await sender.changesSince(0, copied)
     let text = ''
     for await (const chunk of sender.bytes.iterator({ destroyOnReturn: false })) text += String(chunk)
     signal.throwIfAborted()
     if (this.isDiskFull) throw new CodedError('VOLUME_DISK_FULL', 'not enough disk space')
-    copies.set('incoming', {
-      writes: JSON.parse(text) as Write[],
-      takenAt: formatTime(untilMs),
-      lineage: this.isOld ? undefined : lineage,
-    })
+    copies.set('incoming', { writes: JSON.parse(text) as Write[], takenAt: formatTime(untilMs), lineage })
   }
 
   async seal({ id, generation }: Command<'seal'>): Promise<boolean> {
@@ -300,7 +291,7 @@ export class SimulatedVolumes implements NodeVolumes {
     this.#requireUnwritten(name)
     if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
     const copy = this.#take(id, generation)
-    const lineage = this.isOld ? undefined : lineageAfter(command, copy.lineage, this.#now())
+    const lineage = lineageAfter(command, copy.lineage, this.#now())
     this.#vacate(name, keepAs)
     this.volumes.set(name, { stamp, labels, writes: copy.writes, lineage, stillWrites: copy.writes.length })
     if (isDownloadId(id)) this.onRestore(id)
@@ -309,7 +300,6 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async choose({ volume, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
-    if (this.isOld) throw new CodedError('STREAM_UNKNOWN', 'this node does not know this order')
     await this.#require(volume)
     const [stored, branch] = [this.volumes.get(volume.name)!, this.#random.id()]
     const stamp = volume.name === name ? stored.stamp : branch
@@ -360,7 +350,7 @@ export class SimulatedVolumes implements NodeVolumes {
 
   /** Changes a volume's lineage, and returns it. */
   #update(name: string, change: (lineage: Lineage) => Lineage = (lineage) => lineage): Lineage | undefined {
-    const stored = this.isOld ? undefined : this.volumes.get(name)
+    const stored = this.volumes.get(name)
     if (stored) stored.lineage = change(stored.lineage ?? firstLineage(stored.labels[KEPT_LABEL] ?? name, stored.stamp))
     return stored?.lineage
   }

@@ -24,7 +24,7 @@ const MAX_RELEASES = 60
 
 export const BACKUP_SCENARIOS = {
   async 'backup during releases'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('stopTimes')) return
+    if (stage.hasOldNode) return
     const { cluster, client } = stage
     const migratedMs: number[] = []
     const observer = ({ task }: Run): void => {

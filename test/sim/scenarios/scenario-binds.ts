@@ -1,6 +1,5 @@
 // Scenarios with bind mounts.
 
-import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { atOnce } from '../../../src/lib/async/slices.ts'
 import { findProblems } from '../../../src/manager/problems/find-problems.ts'
@@ -15,7 +14,6 @@ const ON_ITS_DATA = 'a database runs only on its data'
 
 export const BIND_SCENARIOS = {
   async 'bind source on one node'(stage: Stage): Promise<void> {
-    if (hasOldNode(stage)) return
     await stage.establish(binding(stage, 'web', { Source: PICKY_PATH, ReadOnly: true }, stage.settings.replicas))
     const hosts = (): readonly unknown[] =>
       stage.view.list('task').map(({ nodeId }) => stage.view.get('node', nodeId)?.description.Hostname)
@@ -23,7 +21,7 @@ export const BIND_SCENARIOS = {
   },
 
   async 'same contents in a bind mount'(stage: Stage): Promise<void> {
-    if (hasOldNode(stage) || stage.view.list('node').filter(isReadyAndActive).length < 2) return
+    if (stage.view.list('node').filter(isReadyAndActive).length < 2) return
     await stage.establish(binding(stage, 'web', { Source: COMMON_PATH }, 1))
     const { machine, task } = stage.client.answering('web')[0]!
     await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'pause' })
@@ -33,7 +31,6 @@ export const BIND_SCENARIOS = {
   },
 
   async 'database in a bind mount'(stage: Stage): Promise<void> {
-    if (hasOldNode(stage)) return
     const { cluster, client } = stage
     const Mounts: readonly MountSpec[] = [{ Type: 'bind', Source: '/srv/pg', Target: '/var/lib/postgresql/data' }]
     // Only a worker can be cut off for minutes without an election.
@@ -65,7 +62,6 @@ export const BIND_SCENARIOS = {
 
   /** Neighbours make the writer's node the scheduler's last choice. */
   async 'data in a bind mount'(stage: Stage): Promise<void> {
-    if (hasOldNode(stage)) return
     await stage.establish(binding(stage, 'db', { Source: '/srv/db' }, 1))
     const { machine, task } = stage.client.answering('db')[0]!
     const Placement = { Constraints: [`node.id==${task.nodeId}`] }
@@ -94,10 +90,6 @@ export const BIND_SCENARIOS = {
       () => stage.isWhole('db') && isListed(),
     )
   },
-}
-
-function hasOldNode({ cluster }: Stage): boolean {
-  return cluster.machines.some((machine) => !hasFeature(machine, 'bindData'))
 }
 
 function binding(stage: Stage, name: string, mount: MountSpec, replicas: number): ServiceSpec {

@@ -18,7 +18,6 @@ const WEB = `${STACK}_web`
 
 export const EXTERNAL_SCENARIOS = {
   async 'move out and back'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('externalServices')) return
     const { cluster, client, pipelines } = stage
     const web = (program: Program): ServiceSpec => ({
       ...stage.spec(WEB, program, 2, { Networks: [{ Target: STORE_NETWORK.Name }] }),

@@ -17,7 +17,6 @@ const OF_UP: Labels = { [SERVICE.firstStart.label]: '10m', [SERVICE.imageVolumes
 
 export const HOSTNAME_SCENARIOS = {
   async 'kept host name'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('keptHostNames')) return
     const { cluster, client } = stage
     const Mounts = [{ Type: 'bind', Source: '/srv/mq', Target: '/data' }] as const
     const inOrder = { UpdateConfig: { Order: 'stop-first' }, RollbackConfig: { Order: 'stop-first' } } as const

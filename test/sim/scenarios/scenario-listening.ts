@@ -14,7 +14,7 @@ export const LISTENING_SCENARIOS = {
   /** The user tries twice, and the first attempt has left a task that does not listen. */
   async 'closed port'(stage: Stage): Promise<void> {
     const { replicas, order } = stage.settings
-    if (!(await establish(stage))) return
+    await establish(stage)
     const kept = order === 'start-first' ? replicas : replicas - 1
     const isWaiting = (): boolean =>
       stage.client.answering('web').length === kept &&
@@ -31,7 +31,7 @@ export const LISTENING_SCENARIOS = {
   },
 
   async 'start of five minutes'(stage: Stage): Promise<void> {
-    if (!(await establish(stage, Math.min(2, stage.settings.replicas), 'stop-first'))) return
+    await establish(stage, Math.min(2, stage.settings.replicas), 'stop-first')
     await stage.updateTo('web', 'tardy')
     await stage.expect('a good change succeeds', 'the update ends', 15 * MINUTE_MS, () => {
       return (stage.service('web').updateStatus?.State ?? 'updating') !== 'updating'
@@ -48,7 +48,7 @@ export const LISTENING_SCENARIOS = {
   },
 
   async 'planned gaps'(stage: Stage): Promise<void> {
-    if (!(await establishAlone(stage))) return
+    await establishAlone(stage)
     const drain = (): Promise<void> => {
       const nodeId = stage.client.answering('web')[0]!.task.nodeId
       return stage.changeNodes([stage.view.get('node', nodeId)!], { Availability: 'drain' })
@@ -74,7 +74,7 @@ export const LISTENING_SCENARIOS = {
   },
 
   async 'planned gap without a leader'(stage: Stage): Promise<void> {
-    if (!(await establishAlone(stage))) return
+    await establishAlone(stage)
     await stage.force('web')
     await untilHeld(stage)
     await stage.cutOff(stage.cluster.leader()!, async () => {
@@ -85,21 +85,16 @@ export const LISTENING_SCENARIOS = {
   },
 }
 
-async function establishAlone(stage: Stage): Promise<boolean> {
-  if (stage.hasNodeWithout('heldConnections')) return false
+async function establishAlone(stage: Stage): Promise<void> {
   const stopFirst = { Order: 'stop-first', Parallelism: 1 } as const
   await stage.establish({ ...stage.spec('web', 'late', 1), UpdateConfig: stopFirst, RollbackConfig: stopFirst })
-  return true
 }
 
 function untilHeld(stage: Stage): Promise<void> {
   return stage.expect(NO_REFUSAL, 'a node holds connections', TIMEOUT_MS, () => stage.cluster.machines.some(isHeld))
 }
 
-/** @returns false if the cluster has a node that is too old for these promises */
-async function establish(stage: Stage, replicas?: number, Order = stage.settings.order): Promise<boolean> {
-  if (stage.hasNodeWithout('publicPorts')) return false
+async function establish(stage: Stage, replicas?: number, Order = stage.settings.order): Promise<void> {
   const spec = stage.spec('web', 'good', replicas)
   await stage.establish({ ...spec, UpdateConfig: { ...spec.UpdateConfig, Order, Parallelism: 1 } })
-  return true
 }

@@ -23,7 +23,6 @@ const SERVER: ContainerSpec = {
 
 export const SERVER_STEP_SCENARIOS = {
   async 'server step'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('serverSteps')) return
     const Placement = { Constraints: [`node.hostname==${stage.cluster.leader()?.host}`] }
     const db = stage.spec(DB, 'good', 1, { ContainerSpec: SERVER, Placement })
     const deploy = (program: Program): Promise<void> =>

@@ -17,13 +17,12 @@ const SERVER: ContainerSpec = {
 
 export const SERVER_SCENARIOS = {
   async 'second database server'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('soleServers')) return
     const advises = (command: string) => (): boolean =>
       atOnce(findProblems(stage.view, factsOf(stage))).some(
         ({ Command, Severity }) => Command === command && Severity === 'critical',
       )
     // The scenario has one replica, so the drawn number decides whether a label or the guess makes the server.
-    const isDeclared = stage.settings.replicas % 2 === 0 && !stage.hasNodeWithout('databaseLabel')
+    const isDeclared = stage.settings.replicas % 2 === 0
     const server = isDeclared ? { ...SERVER, Args: ['keeper'] } : SERVER
     await stage.establish(stage.spec('db', 'good', 1, { ContainerSpec: server }))
     const { machine, task } = stage.client.answering('db')[0]!
@@ -73,7 +72,7 @@ async function runsBesideServer(stage: Stage): Promise<void> {
 
 /** `status` has a hint for as long as a single server with its default command or the label has a second replica. */
 async function hintsAtEmptyReplica(stage: Stage): Promise<void> {
-  if (stage.hasNodeWithout('emptyReplicas') || stage.view.list('node').length < 2) return
+  if (stage.view.list('node').length < 2) return
   const hasHint = (): boolean =>
     (atOnce(clusterStatus(stage.view, factsOf(stage))).Hints ?? []).some(({ Command }) => Command === scalingBack('db'))
   await stage.scale('db', 2)

@@ -38,7 +38,6 @@ export const SERVICE_SCENARIOS = {
     const Healthcheck = { Test: ['CMD', 'true'], Interval: SECOND_NS, Retries: 999 }
     const spec = stage.spec('web', 'good', 1, { ContainerSpec: { Healthcheck } })
     await stage.establish({ ...spec, UpdateConfig: { Order: 'stop-first' } })
-    if (stage.hasNodeWithout('safeUpdates')) return
     const { clock } = stage.cluster
     const before = stage.service('web')
     await stage.updateTo('web', 'tardy')

@@ -56,6 +56,11 @@ export class Stage {
     return this.view.byName('service', name)!
   }
 
+  /** Whether a node still runs 0.9.0. */
+  get hasOldNode(): boolean {
+    return this.cluster.machines.some(({ isOld }) => isOld)
+  }
+
   hasNodeWithout(feature: Feature): boolean {
     return this.cluster.machines.some((machine) => !hasFeature(machine, feature))
   }

@@ -10,7 +10,6 @@ const KILL_MS = 3_000
 
 export const STOP_SCENARIOS = {
   async 'stop and start'(stage: Stage): Promise<void> {
-    if (stage.hasNodeWithout('stoppedServices')) return
     const { cluster } = stage
     const scope = { kind: 'node' } as const
     const stop = (graceMs?: number): Promise<void> =>

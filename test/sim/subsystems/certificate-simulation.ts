@@ -80,7 +80,7 @@ class CertificateSimulation {
           this.#checkReplacement(old, next)
     })
     await this.#propose([
-      { kind: 'create', object: aCluster({ featureLevel: 8 }) },
+      { kind: 'create', object: aCluster() },
       ...HOSTS.map((host) => ({ kind: 'create', object: aService(host, { httpRole: 'backend' }) }) as const),
     ])
     for (const host of HOSTS) await this.#choose(host, 'on')

@@ -3,7 +3,6 @@
 // ways of image-paths.ts.
 
 import { createHash } from 'node:crypto'
-import { LEVELS } from '../../../src/api/feature-levels.ts'
 import { copyName } from '../../../src/api/images/copy-name.ts'
 import { encodeLogin } from '../../../src/api/images/registry-login.ts'
 import type { Node, Task } from '../../../src/api/objects.ts'
@@ -12,6 +11,7 @@ import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
 import type { ImageOrigin } from '../../../src/manager/dispatcher/image-sources.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { ImageRequests } from '../../../src/worker/images/image-requests.ts'
 import { Dispatched, type FakeWorker, node } from '../../manager/support/dispatched.ts'
 import { aService, aTask, statusOf } from '../../support/objects.ts'
@@ -32,7 +32,6 @@ const SERVICES = [
   { id: 'neighbour', stack: 'shop', password: '' },
 ] as const
 const OPERATIONS = 110
-const LEVEL = LEVELS.safeUpdates
 const CALM_MS = 20_000
 
 /** `deleted`: the registry answers every login that it has no such image. */
@@ -138,12 +137,12 @@ export async function simulateImages(options: {
   const connect = async (id: string): Promise<void> => {
     trace(`${id} connects`)
     cut(id)
-    const [machine, worker] = [machines.get(id)!, await world.session(id, LEVEL, { address: id })]
+    const [machine, worker] = [machines.get(id)!, await world.session(id, OWN_FEATURE_LEVEL, { address: id })]
     machine.worker = worker
     worker.onMessage = (message) => {
       if (message.kind === 'image') machine.requests.answered(message.taskId, message.problem)
     }
-    machine.requests.sessionBegan((message) => worker.say(message), LEVEL)
+    machine.requests.sessionBegan((message) => worker.say(message), OWN_FEATURE_LEVEL)
   }
   const elect = async (): Promise<void> => {
     trace('a new leader')

@@ -12,7 +12,6 @@ import type { ControlContext } from '../../../src/manager/control/context.ts'
 import { Notifier } from '../../../src/manager/notify/notifier.ts'
 import type { ChannelRequest, SendResult } from '../../../src/manager/notify/sender.ts'
 import { encodeTransaction } from '../../../src/manager/store/entry.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
@@ -71,7 +70,7 @@ export class NotifiedCluster {
   constructor(seed = 1) {
     this.random = new SeededRandom(seed)
     this.apply([
-      { kind: 'create', object: aCluster({ featureLevel: OWN_FEATURE_LEVEL }) },
+      { kind: 'create', object: aCluster() },
       { kind: 'create', object: aNode('n1') },
     ])
     this.elect()

@@ -19,9 +19,8 @@ export async function simulatePaths(options: {
   const random = new SeededRandom(options.seed)
   const pick = <T>(all: readonly T[]): T => all[random.below(all.length)]!
   const count = SIZES[options.seed % SIZES.length]!
-  const oldNumber = random.below(2 * count)
   const placement = Array.from({ length: 1 + random.below(6) }, () => 1 + random.below(count))
-  const paths = new SimulatedPaths({ nodes: count, placement, isOld: (number) => number === oldNumber, random })
+  const paths = new SimulatedPaths({ nodes: count, placement, random })
   const { clock, nodes, endpoints, obstacles } = paths
   const events: string[] = []
   let failure: Error | undefined
@@ -38,7 +37,7 @@ export async function simulatePaths(options: {
   }
   const views = () =>
     nodes
-      .filter(({ isOn, peer }) => isOn && peer.answersProbes)
+      .filter(({ isOn }) => isOn)
       .flatMap((node) => SERVICES.map((service) => ({ node, service, chosen: paths.chosen(node, service) })))
 
   const checker = (): void => {
@@ -54,9 +53,7 @@ export async function simulatePaths(options: {
         const detail = `${one.taskId} on node${one.nodeNumber}, from ${node.peer.nodeId}`
         if (!isChosen) bypassed++
         if (isBackUnheard(one)) continue
-        // Nothing can be known of an older node.
-        if (paths.works(node, one) || !paths.nodeOf(one).peer.answersProbes)
-          ensure(isChosen, 'what works is used', detail)
+        if (paths.works(node, one)) ensure(isChosen, 'what works is used', detail)
         else if (hasChoice && isHeard(paths.nodeOf(one), node)) ensure(!isChosen, 'what is dead is bypassed', detail)
       }
     }

@@ -3,6 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
+import { OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import type { Site } from '../../../src/api/http/site.ts'
 import type { Labels } from '../../../src/api/spec.ts'
 import { STACK_LABEL, VERSION_OF_LABEL } from '../../../src/api/stacks/stack-plan.ts'
@@ -14,6 +15,7 @@ import { formatTime } from '../../../src/lib/time/clock.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
 import { createSecret, removeUnused } from '../../../src/manager/control/secrets-configs.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Dispatched, type FakeWorker, node } from '../../manager/support/dispatched.ts'
 import { ANN } from '../../support/htpasswd.ts'
 import { aService } from '../../support/objects.ts'
@@ -30,7 +32,7 @@ const NODES: readonly string[] = ['n1', 'n2']
 const STACKS: readonly string[] = ['a', 'b']
 const OPERATIONS = 40
 const LOGIN_HOST = 'login.test'
-const OLD_STEPS = /^(allow|basic-auth|max-body|strip-prefix|add-prefix|redirect|redirect-regex|unavailable)$/
+const LEVELS_OF_WORKERS = [OLDEST_LEVEL, OWN_FEATURE_LEVEL, OWN_FEATURE_LEVEL]
 
 /** Each stack has a guarded and an open host, and from time to time a service `auth`. */
 function labelsOf(stack: string, isTraefik: boolean): Labels {
@@ -89,7 +91,7 @@ export async function simulateRoutes(options: {
     setMaxListeners(0, scope.signal)
     for (const loop of createControlLoops(shared)) scope.spawn('loop', (signal) => loop.run({ signal }))
     await clock.advance(10)
-    for (const id of NODES) await connect(id, workers.get(id)?.level ?? 7)
+    for (const id of NODES) await connect(id, workers.get(id)?.level ?? OLDEST_LEVEL)
   }
   /** the user in each usable version of the password file, by the version's name, oldest first */
   const logins = new Map<string, string>()
@@ -105,13 +107,14 @@ export async function simulateRoutes(options: {
       ),
       1_000,
     )
-  const editLogin = async (how: 'good' | 'bad' | 'bad, through an old leader'): Promise<void> => {
+  const editLogin = async (how: 'good' | 'bad' | 'bad and unchecked'): Promise<void> => {
     await clock.advance(1)
     const [Name, user] = [`staff.${++versions}`, `user${versions}`]
     const Data = btoa(how === 'good' ? ANN.replace('ann', user) : `${user}:plain`)
     const spec = { Name, Labels: { [VERSION_OF_LABEL]: 'staff' }, Data }
     trace(`${Name} is ${how}`)
-    if (how === 'bad, through an old leader') {
+    // Stored data may have a file that today's leader would refuse.
+    if (how === 'bad and unchecked') {
       const now = formatTime(clock.wallMs())
       const meta = { version: 0, createdAt: now, updatedAt: now }
       await write({ kind: 'create', object: { kind: 'secret', id: random.id(), meta, spec } })
@@ -126,11 +129,11 @@ export async function simulateRoutes(options: {
   const operate = (stack: string): Promise<unknown> =>
     pick([
       elect,
-      () => editLogin(pick(['good', 'bad', 'bad, through an old leader'] as const)),
+      () => editLogin(pick(['good', 'bad', 'bad and unchecked'] as const)),
       removeLogin,
-      () => connect(pick(NODES), pick([7, 8, 8])),
+      () => connect(pick(NODES), pick(LEVELS_OF_WORKERS)),
       () => put(`${stack}_app`, labelsOf(stack, pick([true, false]))),
-      () => raise(Math.max(store.cluster()!.featureLevel, pick([7, 8]))),
+      () => raise(Math.max(store.cluster()!.featureLevel, pick([OLDEST_LEVEL, OWN_FEATURE_LEVEL]))),
       () => {
         const id = `${stack}_auth`
         trace(`${id} ${store.get('service', id) ? 'goes' : 'comes'}`)
@@ -140,26 +143,25 @@ export async function simulateRoutes(options: {
       },
     ])()
   const judge = (isSettled: boolean): void => {
-    for (const [id, { worker, level }] of workers) {
+    for (const [id, { worker }] of workers) {
       const heard = worker.heardOf('sites').flatMap(({ set }) => set)
-      for (const site of heard) checkSite(site, id, level)
+      for (const site of heard) checkSite(site, id)
       if (!isSettled) continue
       const last = new Map(heard.map(({ host, routes }) => [host, routes[0]?.steps.map(({ kind }) => kind).join()]))
-      const isNew = Math.min(level, store.cluster()!.featureLevel) >= 8
-      if (last.get('open.test') !== (isNew ? 'headers' : ''))
+      if (last.get('open.test') !== 'headers')
         throw new ClusterViolation('convergence', `${id} has lost the open route`)
       const [login] = heard.findLast(({ host }) => host === LOGIN_HOST)?.routes[0]?.steps ?? []
       if (login?.kind !== 'basic-auth' || login.users[0]?.name !== [...logins.values()].at(-1))
         throw new ClusterViolation('convergence', `${id} lacks the newest usable password file`)
       for (const stack of STACKS) {
         const auth = store.get('service', `${stack}_auth`)
-        if ((auth && !auth.httpRole) || last.get(`${stack}.test`) !== (auth && isNew ? 'forward-auth' : 'unavailable'))
+        if ((auth && !auth.httpRole) || last.get(`${stack}.test`) !== (auth ? 'forward-auth' : 'unavailable'))
           throw new ClusterViolation('convergence', `${id} has ${last.get(`${stack}.test`)} for ${stack}.test`)
       }
     }
   }
 
-  await raise(7)
+  await raise(OLDEST_LEVEL)
   await clock.wait(createNetwork({ ...shared, objectId: random.id() }, { Name: 'ingress', Ingress: true }), 1_000)
   await put('open', { 'io.swarmctl.http': 'http://open.test', 'io.swarmctl.http.response-header.X-A': 'b' }, 'backend')
   await editLogin('good')
@@ -183,15 +185,14 @@ export async function simulateRoutes(options: {
   return { digest, failure, lastEvents: failure ? events : [], virtualMs: Math.round(clock.nowMs()) }
 }
 
-function checkSite({ host, routes }: Site, nodeId: string, level: number): void {
+function checkSite({ host, routes }: Site, nodeId: string): void {
   for (const { steps } of routes) {
     const isGuarded = steps.some((step) =>
       host === LOGIN_HOST
         ? step.kind === 'basic-auth'
         : step.kind === 'unavailable' || (step.kind === 'forward-auth' && step.peer.serviceId === `${host[0]}_auth`),
     )
-    const isKnown = level >= 8 || steps.every(({ kind }) => OLD_STEPS.test(kind))
-    if (!isKnown || (host !== 'open.test' && !isGuarded))
+    if (host !== 'open.test' && !isGuarded)
       throw new ClusterViolation(
         'no proxy serves a route without its guard',
         `${nodeId} got ${JSON.stringify(steps)} for ${host}`,

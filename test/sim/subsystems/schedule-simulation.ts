@@ -25,7 +25,6 @@ import { TaskReaper } from '../../../src/manager/orchestrator/task-reaper.ts'
 import { jobProblem } from '../../../src/manager/problems/jobs.ts'
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'
 import { ScheduleController } from '../../../src/manager/schedules/schedule-controller.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
 import { VOLUME_TIES } from '../../../src/manager/volumes/volume-ties.ts'
@@ -99,7 +98,7 @@ class ScheduleSimulation {
     const clock = this.#clock
     const description = { Hostname: 'n1', Platform: { OS: 'linux', Architecture: 'x86_64' } }
     this.#apply([
-      { kind: 'create', object: aCluster({ featureLevel: OWN_FEATURE_LEVEL }) },
+      { kind: 'create', object: aCluster() },
       { kind: 'create', object: aNode('n1', { description }) },
     ])
     this.#store.subscribe((events) => {

@@ -30,7 +30,7 @@ export interface PathNode {
   state: DesiredState
   /** Outlives the process, as the rules in the kernel do. */
   readonly bypass: Bypass
-  /** undefined while swarmd-net does not run, and on a node of an older version */
+  /** undefined while swarmd-net does not run */
   watch: PathWatch | undefined
   saved: Findings
   /** what waits in the socket */
@@ -43,7 +43,6 @@ export interface PathsOptions {
   readonly nodes: number
   /** the number of each node with a task, for each task of each service */
   readonly placement: readonly number[]
-  readonly isOld?: (number: number) => boolean
   readonly random: SeededRandom
 }
 
@@ -69,10 +68,10 @@ export class SimulatedPaths {
   readonly #random: SeededRandom
   readonly #store = new DesiredStore()
 
-  constructor({ nodes, placement, isOld = () => false, random }: PathsOptions) {
+  constructor({ nodes, placement, random }: PathsOptions) {
     this.#random = random
     const peers = Array.from({ length: nodes }, (_, at) =>
-      peer(at + 1, `192.0.2.${at + 1}`, { encryptionKeys: ['key'], answersProbes: !isOld(at + 1) }),
+      peer(at + 1, `192.0.2.${at + 1}`, { encryptionKeys: ['key'], answersProbes: true }),
     )
     this.endpoints = SERVICES.flatMap((id) =>
       placement.map((number, at) => endpoint(`${id}.${at}`, id, number, [`10.0.1.${at + 2}`], { serviceId: id })),
@@ -117,7 +116,7 @@ export class SimulatedPaths {
   }
 
   start(node: PathNode): void {
-    if (node.watch || !node.isOn || !node.peer.answersProbes) return
+    if (node.watch || !node.isOn) return
     const isHere = (one: OverlayEndpoint): boolean => this.nodeOf(one) === node && !this.deadTasks.has(one.taskId)
     node.watch = new PathWatch({
       state: () => node.state,
@@ -157,11 +156,11 @@ export class SimulatedPaths {
 
   /** All nodes get the records that a leader sends when the node goes down, or when its tasks have their places back. */
   setDown(node: PathNode, isDown: boolean): void {
-    const { answersProbes, ...silent } = node.peer
+    const { answersProbes: _, ...silent } = node.peer
     const own = this.endpoints.filter((one) => this.nodeOf(one) === node)
     const marks = isDown && { serving: false, lost: true, unknown: true }
     const set: readonly DataPlaneRecord[] = [
-      { kind: 'peer', peer: isDown ? { ...silent, mayAnswerProbes: answersProbes === true } : node.peer },
+      { kind: 'peer', peer: isDown ? { ...silent, mayAnswerProbes: true } : node.peer },
       ...own.map((one) => ({ kind: 'end-point', endpoint: { ...one, ...marks } }) as const),
     ]
     const keys = this.#store.apply({ self: undefined, revision: 1, complete: false, set, removed: [] })
@@ -201,7 +200,7 @@ export class SimulatedPaths {
     const arrives = (a: PathNode, b: PathNode): boolean =>
       this.#passes(a, b, encrypted, bytes) && this.#random.float() >= this.lossRate
     from.sent++
-    if (!to.peer.answersProbes || !arrives(from, to) || (channel !== 'notice' && !arrives(to, from))) return
+    if (!arrives(from, to) || (channel !== 'notice' && !arrives(to, from))) return
     const reader = channel === 'notice' ? to : from
     this.clock.setTimer(this.latencyMs * (1 + this.#random.float()), () => {
       reader.inbox.push(datagram)

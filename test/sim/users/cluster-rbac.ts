@@ -219,7 +219,7 @@ export class RbacUsers {
     if (!may(rights, intent.action))
       throw new CodedError('FORBIDDEN', `the role ${rights.role} may not ${intent.action}`)
     const marked: Proposer = {
-      propose: (transaction) => context.proposer.propose(this.watch.mark(transaction, request, rights, view)),
+      propose: (transaction) => context.proposer.propose(this.watch.mark(transaction, request, rights)),
     }
     const named = { id: request.id, caller, action: intent.action, request: `POST ${intent.text}` }
     const audited = auditedProposer(marked, { request: named, view, clock })

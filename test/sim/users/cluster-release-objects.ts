@@ -23,7 +23,7 @@ export function withConfig(view: StoreView, request: DeployRequest): DeployReque
   // A real plan is older than its request, and so lacks the objects of a deployment that the leader is storing right now.
   const plannedAt = view.releasesOf(STACK).at(-1)?.baseIndex ?? 0
   const others = view.list('config').filter(({ spec }) => spec.Labels?.[STACK_LABEL] === STACK && spec.Name !== Name)
-  // One old version becomes external, and stays in the list to clean up, as in the request of an older client.
+  // One old version becomes external. It must outlive the release even though it stays in the list to clean up.
   const external = others.length > 2 && !others.some(isExternal) ? others.slice(0, 1) : []
   const marks = external.map(({ spec: { Name = '', Labels }, meta }) => ({
     Spec: { Name, Labels: { ...Labels, [OUTLIVES_LABEL]: 'true' } },

@@ -6,7 +6,6 @@ export type ClusterProperty =
   | 'task states only rise'
   | 'no task moves'
   | 'a pinned feature level stays'
-  | 'an old version can return under a pin'
   | 'unique names, ports and numbers'
   | 'unique addresses'
   | 'a login is not lost'
