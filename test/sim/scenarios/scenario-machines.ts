@@ -1,8 +1,5 @@
 // Scenarios with a machine that is half broken: its engine is away, or it exists twice.
 
-import type { Node } from '../../../src/api/objects.ts'
-import { atOnce } from '../../../src/lib/async/slices.ts'
-import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import type { Run } from '../checks/cluster-client.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import { type ClusterProperty, ClusterViolation } from '../world/cluster-violation.ts'
@@ -23,14 +20,14 @@ export const MACHINE_SCENARIOS = {
       await stage.create(stage.spec('new', 'good'))
       await stage.expect('no new task without an engine', 'new answers', 5_000, () => stage.isWhole('new'))
       await stage.expect(REPLACED, 'all replicas answer', 22_000, () => stage.isWhole('web'))
-      await stage.expect(REPLACED, 'the node is down', 0, () => nodeOf(stage, machine).status.state === 'down')
-      await elect(stage)
+      await stage.expect(REPLACED, 'the node is down', 0, () => stage.nodeOf(machine).status.state === 'down')
+      await stage.elect()
       await stage.cluster.advance(5_000)
       await expectNoTrafficToEnded(stage)
-      await stage.expect(REPLACED, 'it is listed', 0, () => /Docker Engine/.test(listed(stage, machine)))
-      await stage.changeNodes([nodeOf(stage, machine)], { Availability: 'drain' })
-      await stage.expect(REPLACED, 'a drained node is not listed', 0, () => listed(stage, machine) === '')
-      await stage.changeNodes([nodeOf(stage, machine)], { Availability: 'active' })
+      await stage.expect(REPLACED, 'it is listed', 0, () => /Docker Engine/.test(stage.listed(machine)))
+      await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'drain' })
+      await stage.expect(REPLACED, 'a drained node is not listed', 0, () => stage.listed(machine) === '')
+      await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'active' })
       machine.engine.goUp()
       const isBack = (): boolean => stage.client.answering('everywhere').some((run) => run.machine === machine)
       await stage.expect(REPLACED, 'the global service returns', 10_000, isBack)
@@ -65,7 +62,7 @@ export const MACHINE_SCENARIOS = {
     const { machine } = first!
     await stage.withFault(machine, 'the engine stops, its containers go on', async () => {
       machine.engine.goDown({ liveRestore: true })
-      await stage.changeNodes([nodeOf(stage, machine)], { Availability: 'drain' })
+      await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'drain' })
       await stage.cluster.advance(100_000)
       await stage.expect(LIVE_ON, 'db has one writer', 0, () => stage.isWhole('db'))
       machine.engine.goUp()
@@ -83,12 +80,12 @@ export const MACHINE_SCENARIOS = {
     const boots = async (): Promise<void> => {
       clone.start()
       await stage.expect(FIRST_STAYS, 'the clone is refused', 5_000, () => clone.isRefusedClone)
-      const isNamed = (): boolean => listed(stage, machine).includes(`runs at ${clone.ip}`)
+      const isNamed = (): boolean => stage.listed(machine).includes(`runs at ${clone.ip}`)
       await stage.expect(FIRST_STAYS, 'the clone is named', 15_000, isNamed)
     }
     await stage.withFault(machine, `has a clone, ${clone.host}`, async () => {
       await boots()
-      await elect(stage)
+      await stage.elect()
       await cluster.settled(machine.terminate(), 'swarmd stops')
       if (machine.files?.role === 'worker') {
         clone.kill()
@@ -96,13 +93,13 @@ export const MACHINE_SCENARIOS = {
       }
       machine.start()
       await cluster.advance(40_000)
-      await stage.expect(FIRST_STAYS, 'the clone is still named', 0, () => listed(stage, machine) !== '')
+      await stage.expect(FIRST_STAYS, 'the clone is still named', 0, () => stage.listed(machine) !== '')
       clone.kill()
-      await stage.expect(FIRST_STAYS, 'a clone that is gone is not named', 35_000, () => listed(stage, machine) === '')
-      await elect(stage)
+      await stage.expect(FIRST_STAYS, 'a clone that is gone is not named', 35_000, () => stage.listed(machine) === '')
+      await stage.elect()
       await boots()
       await expectUntouched(stage, FIRST_STAYS, before)
-      const isAsBefore = nodeOf(stage, machine).status.address === machine.ip && clone.engine.containers().length === 0
+      const isAsBefore = stage.nodeOf(machine).status.address === machine.ip && clone.engine.containers().length === 0
       await stage.expect(FIRST_STAYS, 'the node is where it was', 0, () => isAsBefore)
       clone.powerOff()
       await cluster.advance(15_000)
@@ -148,30 +145,4 @@ async function expectUntouched(stage: Stage, property: ClusterProperty, runs: re
   if (ended) throw new ClusterViolation(property, `${ended.task.id} on ${ended.machine.host} was stopped`)
   const serves = (): boolean => stage.client.servingCount(id) === spec.Mode?.Replicated?.Replicas
   await stage.expect(property, 'each replica gets connections, and no further one', 1_000, serves)
-}
-
-/** Resolves before the workers have found the new leader. */
-async function elect({ cluster }: Stage): Promise<void> {
-  const before = cluster.leader()
-  if (!before?.manager?.status()?.peers.length) return
-  await cluster.settled(before.manager.raft.transferLeadership(), 'the leader hands over')
-  await cluster.until(() => cluster.leader() !== undefined, 10_000, 'another manager leads')
-}
-
-function nodeOf({ cluster }: Stage, { files }: SimMachine): Node {
-  const manager = cluster.leader()?.manager ?? cluster.machines.find(({ manager }) => manager)?.manager
-  return manager!.store.get('node', files?.nodeId ?? '')!
-}
-
-/** What `swarmctl status` says about the machine's node. */
-function listed({ cluster }: Stage, { files }: SimMachine): string {
-  const leader = cluster.leader()?.manager
-  if (!leader) return ''
-  const facts = {
-    nowMs: cluster.clock.wallMs(),
-    hasLeader: true,
-    reachability: (id: string) => leader.reachability(id),
-  }
-  const problems = atOnce(findProblems(leader.store, facts)).filter(({ Object: { ID } }) => ID === files?.nodeId)
-  return problems.map(({ Summary }) => Summary).join('; ')
 }

@@ -3,8 +3,10 @@
 import { type Feature, hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec, TaskSpec } from '../../../src/api/spec.ts'
+import { atOnce } from '../../../src/lib/async/slices.ts'
 import { removeNetwork } from '../../../src/manager/control/networks/networks.ts'
 import { createService, removeService, updateService } from '../../../src/manager/control/services/services.ts'
+import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import type { StoreView } from '../../../src/manager/store/types.ts'
 import type { Client } from '../checks/cluster-client.ts'
 import type { Exit, Waits } from '../checks/cluster-waits.ts'
@@ -54,6 +56,25 @@ export class Stage {
 
   service(name: string): Service {
     return this.view.byName('service', name)!
+  }
+
+  nodeOf({ files }: SimMachine): Node {
+    const { cluster } = this
+    const manager = cluster.leader()?.manager ?? cluster.machines.find(({ manager }) => manager)?.manager
+    return manager!.store.get('node', files?.nodeId ?? '')!
+  }
+
+  /** What `swarmctl status` says about the machine's node. */
+  listed({ files }: SimMachine): string {
+    const leader = this.cluster.leader()?.manager
+    if (!leader) return ''
+    const facts = {
+      nowMs: this.cluster.clock.wallMs(),
+      hasLeader: true,
+      reachability: (id: string) => leader.reachability(id),
+    }
+    const problems = atOnce(findProblems(leader.store, facts)).filter(({ Object: { ID } }) => ID === files?.nodeId)
+    return problems.map(({ Summary }) => Summary).join('; ')
   }
 
   /** Whether a node still runs 0.9.0. */
@@ -175,6 +196,15 @@ export class Stage {
       for (const { machine, task } of this.client.answering(name)) machine.engine.crash(task.id, 137)
     }
     return this.ask({ text: `kill the programs of ${name}`, scope: { kind: 'node' }, perform })
+  }
+
+  /** Resolves before the workers have found the new leader. */
+  async elect(): Promise<void> {
+    const { cluster } = this
+    const before = cluster.leader()
+    if (!before?.manager?.status()?.peers.length) return
+    await cluster.settled(before.manager.raft.transferLeadership(), 'the leader hands over')
+    await cluster.until(() => cluster.leader() !== undefined, 10_000, 'another manager leads')
   }
 
   /** Cuts the machine's cable for a while, and waits until the cluster has it back. */
