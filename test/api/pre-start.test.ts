@@ -4,7 +4,7 @@ import t from 'tap'
 import { parsePreStart, releaseSteps } from '../../src/api/hooks/pre-start.ts'
 import { stepContainer } from '../../src/api/hooks/step-container.ts'
 import { powerfulLabel } from '../../src/api/services/container-labels.ts'
-import { levelFor, roleFor } from '../../src/api/settings/needs.ts'
+import { roleFor } from '../../src/api/settings/needs.ts'
 import { settingProblem } from '../../src/api/settings/refusals.ts'
 
 const LABEL = 'io.swarmctl.pre-start'
@@ -46,7 +46,6 @@ t.test('a privileged step needs what a privileged service needs', async (t) => {
   const privileged = '[{},{"privileged":true,"per_replica":true}]'
   t.same([roleFor('service', LABEL, '[{}]'), roleFor('service', LABEL, privileged)], ['deployer', 'admin'])
   t.same([powerfulLabel({ [LABEL]: '[{}]' }), powerfulLabel({ [LABEL]: privileged })?.label], [undefined, LABEL])
-  t.equal(levelFor('service', LABEL, '[{}]')?.level, 10)
 })
 
 t.test('a step takes the service’s container, but not its entrypoint, command and health check', async (t) => {

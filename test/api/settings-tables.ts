@@ -11,17 +11,13 @@ const COLUMNS = {
   meaning: ({ help, later }) => (later ? `${help}; only \`swarm init\` accepts it` : help),
   value: ({ format }) => format.accepted,
   default: ({ byDefault, unset }) => unset ?? (byDefault === undefined ? '' : code(byDefault)),
-  level: ({ level, newerValues: newer }) =>
-    newer
-      ? `${level}; ${newer.level} for ${newer.name?.replace('io.swarmctl.http.', '') ?? 'forms such as `.5h`'}`
-      : String(level),
   role: ({ role, adminValues }) => (adminValues ? `${role}; admin for ${adminValues.name}` : role),
   'host-access': ({ needsHostAccess: needs }) => (needs === true ? 'yes' : needs ? 'for what reaches the host' : ''),
 } satisfies Record<string, (setting: Setting) => string>
 
 type Column = keyof typeof COLUMNS
 
-const OF_CLUSTER: readonly Column[] = ['label', 'meaning', 'value', 'default', 'level']
+const OF_CLUSTER: readonly Column[] = ['label', 'meaning', 'value', 'default']
 const OF_SERVICE: readonly Column[] = [...OF_CLUSTER, 'role']
 
 const LAYOUT: Readonly<Record<keyof typeof TOPICS, readonly Column[]>> = {
@@ -30,7 +26,7 @@ const LAYOUT: Readonly<Record<keyof typeof TOPICS, readonly Column[]>> = {
   proxy: OF_CLUSTER,
   services: OF_SERVICE,
   routes: OF_SERVICE,
-  containers: ['label', 'meaning', 'value', 'host-access', 'level', 'role'],
+  containers: ['label', 'meaning', 'value', 'host-access', 'role'],
   volumes: ['label', 'on', ...OF_SERVICE.slice(1)],
   backups: ['label', 'on', ...OF_SERVICE.slice(1)],
   written: ['label', 'on', 'by', 'meaning'],

@@ -2,11 +2,10 @@
 
 import { MAX_PERIODS, parseHistoryLength } from '../backups/history-length.ts'
 import { parseExpression } from '../cron/expression.ts'
-import { LEVELS } from '../feature-levels.ts'
 import { flag, formatOf } from './formats.ts'
 import { rowMaker } from './setting.ts'
 
-const row = rowMaker({ scopes: ['cluster'], level: LEVELS.backups })
+const row = rowMaker(['cluster'])
 
 const HISTORY = formatOf(
   `hours=N, days=N, weeks=N or months=N, or several with commas; N is at most ${MAX_PERIODS}, and not 0 in all`,
@@ -57,7 +56,6 @@ export const BACKUPS = {
     help: 'whether the backups include the folders that the service writes through bind mounts, or those within these paths',
     format: BINDS,
     byDefault: 'false',
-    level: LEVELS.bindBackups,
     // A backup pauses all containers that write to the folder, and a recovery replaces it.
     role: 'admin',
   }),

@@ -3,7 +3,6 @@
 import { isAgeRecipient } from '../../lib/crypto/age-recipient.ts'
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
 import { overlaps, parseCidr } from '../../lib/ip/cidr.ts'
-import { LEVELS } from '../feature-levels.ts'
 import {
   DEFAULT_NODE_RANGES,
   ENTRY_ADDRESS_LABEL,
@@ -26,13 +25,7 @@ import { type Format, rowMaker, type Setting } from './setting.ts'
 export const MAX_REBALANCE_AT_ONCE = 100
 const MINUTE_MS = 60_000
 
-const row = rowMaker({ scopes: ['cluster'], level: LEVELS.basics })
-
-const LOOSE_DURATIONS: NonNullable<Setting['newerValues']> = {
-  level: LEVELS.looseDurations,
-  // Matches durations in a notation that older versions refuse, such as `.5h` and `+1h`.
-  has: (_, text) => durationMs(text) !== undefined && !/^(?:0|(?:\d+(?:\.\d+)?[^\d.]+)+)$/.test(text),
-}
+const row = rowMaker(['cluster'])
 
 export const CLUSTER = {
   rebalance: row({
@@ -46,7 +39,6 @@ export const CLUSTER = {
     help: 'how long such a node must be ready before tasks move',
     format: formatOf('a duration such as 10s or 5m', ['10s', '30s', '5m'], durationMs),
     byDefault: '30s',
-    newerValues: LOOSE_DURATIONS,
   }),
   rebalanceAtOnce: row({
     label: 'io.swarmctl.rebalance.at-once',
@@ -71,28 +63,24 @@ export const CLUSTER = {
     help: 'whether all traffic of containers between nodes goes through WireGuard',
     format: oneOf('off', 'on'),
     byDefault: 'off',
-    level: LEVELS.encryption,
   }),
   resume: row({
     label: 'io.swarmctl.resume',
     help: 'whether a node that finds no leader after a boot starts the tasks that it ran; this puts their secrets on its disk',
     format: flag('true', 'false'),
     byDefault: 'false',
-    level: LEVELS.resume,
   }),
   transferPort: row({
     label: 'io.swarmctl.transfer-port',
     help: 'the TCP port on which nodes send volumes and images to each other; with off, the leader passes them on',
     format: formatOf('off, or a port from 1024 to 65535', ['off', '7946'], offOrPort),
     byDefault: '7946',
-    level: LEVELS.transferPort,
   }),
   cleanUp: row({
     label: 'io.swarmctl.clean-up',
     help: 'when nodes remove unused images, and stopped containers that are not the cluster’s',
     format: offOrMinutes('off, or the time since their last use, at least 1m (for example 24h)', ['24h', '168h']),
     byDefault: 'off',
-    newerValues: LOOSE_DURATIONS,
   }),
   cleanUpOnPressure: row({
     label: 'io.swarmctl.clean-up.on-pressure',
@@ -105,21 +93,18 @@ export const CLUSTER = {
     help: 'how much disk each node gives to the compressed logs of ended tasks; off deletes them',
     format: formatOf('off, or a size from 1MiB to 10GiB', ['off', '100MiB', '2GiB'], offOrLogBytes),
     byDefault: '512MiB',
-    level: LEVELS.keptLogs,
   }),
   logsAge: row({
     label: 'io.swarmctl.logs.age',
     help: 'how long a node keeps the log of a task after its end',
     format: durationFrom('10m', '366d', ['24h', '7d', '30d']),
     byDefault: '7d',
-    level: LEVELS.keptLogs,
   }),
   backupEvery: row({
     label: 'io.swarmctl.backup.every',
     help: 'how often each manager writes a backup of the cluster; needs backup.to and backup.recipient',
     format: offOrMinutes('off, or a duration of at least 1m (as 6h)', ['1h', '6h', '24h']),
     byDefault: 'off',
-    level: LEVELS.scheduledBackups,
   }),
   backupTo: row({
     label: 'io.swarmctl.backup.to',
@@ -129,27 +114,23 @@ export const CLUSTER = {
       ['/var/backups/swarm'],
       (text) => text.startsWith('/') && !text.includes('\0') && !text.split('/').includes('..'),
     ),
-    level: LEVELS.scheduledBackups,
   }),
   backupKeep: row({
     label: 'io.swarmctl.backup.keep',
     help: 'how many backups each manager keeps',
     format: numberFrom(1, 10_000, /^[1-9]\d{0,4}$/, ['7', '28']),
     byDefault: '28',
-    level: LEVELS.scheduledBackups,
   }),
   backupRecipient: row({
     label: 'io.swarmctl.backup.recipient',
     help: 'the age key that backups are sealed for',
     format: textThat('the public half of an age key ("age1…", 62 characters)', [], isAgeRecipient),
-    level: LEVELS.scheduledBackups,
   }),
   auditRecords: row({
     label: 'io.swarmctl.audit.records',
     help: 'how many records the audit log keeps; a record counts once for each 512 bytes',
     format: numberFrom(100, 100_000, /^[1-9]\d{2,5}$/, ['5000', '20000', '100000']),
     byDefault: '20000',
-    level: LEVELS.rbac,
   }),
 }
 
@@ -175,7 +156,6 @@ export const ADDRESS_RANGES = {
       isNodeSubnet,
     ),
     unset: firstFree(DEFAULT_NODE_RANGES.subnet),
-    level: LEVELS.nodeRanges,
   }),
   entryAddress: row({
     label: ENTRY_ADDRESS_LABEL,
@@ -186,7 +166,6 @@ export const ADDRESS_RANGES = {
       isEntryAddress,
     ),
     unset: firstFree(DEFAULT_NODE_RANGES.entryAddress),
-    level: LEVELS.nodeRanges,
   }),
   ...Object.fromEntries(RESERVED_RANGES.map((range) => [range.field, reservedRange(range)])),
 }
@@ -202,7 +181,6 @@ function reservedRange(range: ReservedRange): Setting<string> {
       (text) => fitsRange(range, text),
     ),
     unset: firstFree(DEFAULT_NODE_RANGES[field]),
-    level: LEVELS.reservedRanges,
   })
 }
 

@@ -1,7 +1,6 @@
 // Container options that Swarm's service spec has no field for. Each is a label of the service, whose value becomes fields in the body of
 // the engine's POST /containers/create.
 
-import { LEVELS } from '../feature-levels.ts'
 import {
   blkio,
   bytes,
@@ -23,7 +22,7 @@ import { rowMaker, type Setting } from './setting.ts'
 
 export const CONTAINER_LABEL_PREFIX = 'io.swarmctl.container.'
 
-const row = rowMaker({ scopes: ['service'], level: LEVELS.basics })
+const row = rowMaker(['service'])
 
 const isHost = (value: string): boolean => value === 'host'
 

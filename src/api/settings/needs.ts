@@ -1,8 +1,5 @@
-// What is required to set a label: a role and a feature level.
+// The role that is required to set a label.
 
-import { hasDays } from '../../lib/go-text/units.ts'
-import { printable } from '../../lib/text/escape-units.ts'
-import { LEVELS } from '../feature-levels.ts'
 import type { Role } from '../rbac/rights.ts'
 import type { Labels, ServiceSpec } from '../spec.ts'
 import { type Scope, validValue } from './setting.ts'
@@ -33,24 +30,4 @@ export function roleFor(scope: Scope, label: string, text: string): Role | undef
   if (!setting || scope === 'cluster') return 'admin'
   const value = validValue(setting, label, text)
   return value === undefined || setting.adminValues?.has(value, text) ? 'admin' : setting.role
-}
-
-/** The feature level that the label needs, and how a refusal names it; undefined for an unknown label. */
-export function levelFor(
-  scope: Scope,
-  label: string,
-  text: string,
-): { readonly level: number; readonly what: string } | undefined {
-  const setting = settingOf(scope, label)
-  if (!setting) return undefined
-  const { level, newerValues } = setting
-  const what = `label ${printable(label)}`
-  // `7d` is a duration only if the setting parses to a number. In another setting it may be a name.
-  if (hasDays(text) && typeof validValue(setting, label, text) === 'number') {
-    return { level: Math.max(level, LEVELS.days), what: `${what} with days or weeks` }
-  }
-  const value = newerValues && validValue(setting, label, text)
-  return value !== undefined && newerValues?.has(value, text)
-    ? { level: newerValues.level, what: newerValues.name ?? what }
-    : { level, what }
 }

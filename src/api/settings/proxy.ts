@@ -1,6 +1,5 @@
 // The cluster's settings for its HTTP proxy and for ACME.
 
-import { LEVELS } from '../feature-levels.ts'
 import { ACME_SERVER_NAMES, ACME_SERVERS, directoryOf, upstreamRangesIn } from '../routes/route-values.ts'
 import { parseConstraint } from '../validation/constraint.ts'
 import { isImageReference } from '../validation/image-reference.ts'
@@ -10,7 +9,7 @@ import { rowMaker } from './setting.ts'
 /** The proxy's default image: the newest Caddy that changes nothing for applications (see http/caddy-versions.ts). */
 const CADDY_IMAGE = 'caddy:2.11.3'
 
-const row = rowMaker({ scopes: ['cluster'], level: LEVELS.http })
+const row = rowMaker(['cluster'])
 
 const SENDERS = formatOf(
   'at most 1,000 addresses or ranges such as 192.0.2.0/24, separated by commas, and none that is /0',
@@ -55,7 +54,6 @@ export const PROXY = {
     label: 'io.swarmctl.http.trusted-proxies',
     help: 'the CDN or load balancer in front, whose headers name the client and its scheme',
     format: SENDERS,
-    level: LEVELS.proxySettings,
   }),
   clientHeader: row({
     label: 'io.swarmctl.http.trusted-proxies.header',
@@ -66,20 +64,17 @@ export const PROXY = {
       (text) => /^(?=.{1,64}$)[a-z0-9]+(?:-[a-z0-9]+){1,4}$/i.test(text) && !isReserved(text),
     ),
     byDefault: 'X-Forwarded-For',
-    level: LEVELS.proxySettings,
   }),
   proxyProtocolFrom: row({
     label: 'io.swarmctl.http.proxy-protocol.from',
     help: 'the load balancers that may begin a connection with the PROXY protocol, version 1 or 2',
     format: SENDERS,
-    level: LEVELS.proxySettings,
   }),
   logsAccess: row({
     label: 'io.swarmctl.http.access-log',
     help: 'whether the proxies log requests, for route logs and the metrics of requests',
     format: flag('on', 'off'),
     byDefault: 'on',
-    level: LEVELS.proxySettings,
   }),
   acme: row({
     label: 'io.swarmctl.http.acme',
@@ -102,7 +97,6 @@ export const PROXY = {
     label: 'io.swarmctl.http.acme.eab',
     help: 'the secret with KEY_ID:HMAC_KEY of an external account at the ACME server',
     format: textThat('the name of a secret', [], isObjectName),
-    level: LEVELS.acmeChoice,
   }),
   acmeDnsHook: row({
     label: 'io.swarmctl.http.acme.dns-hook',

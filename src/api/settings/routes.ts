@@ -1,7 +1,6 @@
 // The label with a service's HTTP routes, and the options that apply to all of them.
 
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
-import { LEVELS } from '../feature-levels.ts'
 import {
   headerNameOf,
   headerNamesOf,
@@ -34,7 +33,7 @@ export const HTTP_LABEL = 'io.swarmctl.http'
 
 const MAX_TIMEOUT_MS = 24 * 3_600_000
 
-const row = rowMaker({ scopes: ['service'], level: LEVELS.http })
+const row = rowMaker(['service'])
 
 const SWITCH = trimmed('on or off', ['on', 'off'], switchOf)
 const SECRET = trimmed('the name of a secret', [], nameOf)
@@ -100,7 +99,6 @@ export const ROUTE_OPTIONS = {
     label: 'io.swarmctl.http.basic-auth.user-header',
     help: 'gives the task the user’s name in this header',
     format: trimmed('the name of a header', ['X-User'], headerNameOf),
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'basic-auth.remove-header': row({
@@ -108,7 +106,6 @@ export const ROUTE_OPTIONS = {
     help: 'keeps the password from the task',
     format: SWITCH,
     byDefault: 'off',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'basic-auth.realm': row({
@@ -116,14 +113,12 @@ export const ROUTE_OPTIONS = {
     help: 'the realm in the prompt',
     format: trimmed('a text of at most 128 characters', [], realmOf),
     unset: 'restricted',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'forward-auth': row({
     label: 'io.swarmctl.http.forward-auth',
     help: 'the server that decides who gets in',
     format: trimmed('a URL', [], (text) => peerUrlOf(text, undefined)),
-    level: LEVELS.routeSteps,
     role: 'deployer',
     guards: true,
   }),
@@ -131,14 +126,12 @@ export const ROUTE_OPTIONS = {
     label: 'io.swarmctl.http.forward-auth.headers',
     help: 'the headers of that server’s answer that the task gets',
     format: trimmed(HEADER_NAMES, [], headerNamesOf),
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'forward-auth.sign-in': row({
     label: 'io.swarmctl.http.forward-auth.sign-in',
     help: 'redirects there after a 401; in its query, {url} stands for the request’s URL',
     format: trimmed('a URL or path', [], urlTemplateOf),
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   hsts: row({
@@ -148,14 +141,12 @@ export const ROUTE_OPTIONS = {
       text.replace(/^true$/i, 'on').replace(/^false$/i, 'off'),
     ),
     byDefault: 'off',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   cors: row({
     label: 'io.swarmctl.http.cors',
     help: 'allows these origins, and answers preflights without a login; browsers keep that answer for 10 minutes',
     format: trimmed('origins separated by commas, or *', [], (text) => itemsOf(text).map(originOf)),
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'cors.methods': row({
@@ -163,7 +154,6 @@ export const ROUTE_OPTIONS = {
     help: 'the methods that these origins may use',
     format: trimmed('methods, separated by commas', [], (text) => tokensOf(text.toUpperCase())),
     byDefault: 'GET,HEAD,POST,PUT,PATCH,DELETE',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'cors.headers': row({
@@ -171,14 +161,12 @@ export const ROUTE_OPTIONS = {
     help: 'the request headers that they may send',
     format: trimmed(HEADER_NAMES, [], tokensOf),
     byDefault: 'Authorization,Content-Type',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'cors.expose': row({
     label: 'io.swarmctl.http.cors.expose',
     help: 'the response headers that their scripts may read',
     format: trimmed(HEADER_NAMES, [], tokensOf),
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'cors.credentials': row({
@@ -186,7 +174,6 @@ export const ROUTE_OPTIONS = {
     help: 'allows cookies; not with the origin *',
     format: SWITCH,
     byDefault: 'off',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   sticky: row({
@@ -201,7 +188,6 @@ export const ROUTE_OPTIONS = {
     help: 'off leaves answers as the task has sent them',
     format: SWITCH,
     byDefault: 'on',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   timeout: row({
@@ -242,7 +228,6 @@ export const ROUTE_OPTIONS = {
     help: 'what the proxy speaks to the tasks; h2c is HTTP/2, for gRPC',
     format: words(['http', 'h2c', 'https']),
     byDefault: 'http',
-    newerValues: { level: LEVELS.routeSteps, name: `${HTTP_LABEL}.protocol=https`, has: (word) => word === 'https' },
     role: 'deployer',
   }),
   'tls-ca': row({
@@ -250,7 +235,6 @@ export const ROUTE_OPTIONS = {
     help: 'with protocol=https: the config with the tasks’ CA, or their own certificate, in PEM',
     format: CONFIG,
     unset: 'the public roots',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'tls-name': row({
@@ -258,7 +242,6 @@ export const ROUTE_OPTIONS = {
     help: 'with protocol=https: the name in the tasks’ certificate',
     format: trimmed('a host name', [], hostOf),
     unset: 'the route’s host',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'tls-verify': row({
@@ -266,7 +249,6 @@ export const ROUTE_OPTIONS = {
     help: 'with protocol=https: off accepts any certificate',
     format: SWITCH,
     byDefault: 'on',
-    level: LEVELS.routeSteps,
     role: 'deployer',
   }),
   'proxy-protocol': row({
@@ -290,7 +272,6 @@ export const ROUTE_OPTIONS = {
       acmeOptionOf,
     ),
     byDefault: 'on',
-    newerValues: { level: LEVELS.acmeChoice, name: `a server in ${HTTP_LABEL}.acme`, has: isServer },
     role: 'deployer',
     // The leader would send requests to that URL, and accept the server's terms in the cluster's name.
     adminValues: { name: 'a server', has: isServer },
@@ -299,7 +280,6 @@ export const ROUTE_OPTIONS = {
     label: 'io.swarmctl.http.acme.eab',
     help: 'the secret with the external account at that server',
     format: SECRET,
-    level: LEVELS.acmeChoice,
     role: 'deployer',
   }),
 }
@@ -320,7 +300,6 @@ function headers(side: string, help: string): Setting<Header> {
       examples: [],
       parse: (text, label) => ({ name: headerNameOf(label.slice(prefix.length)), value: headerValueOf(text.trim()) }),
     },
-    level: LEVELS.routeSteps,
     role: 'deployer',
   })
 }

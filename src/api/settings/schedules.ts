@@ -1,11 +1,10 @@
 // The settings of jobs that run on a schedule.
 
 import { parseExpression, parseZone } from '../cron/expression.ts'
-import { LEVELS } from '../feature-levels.ts'
 import { durationFrom, flag, oneOf } from './formats.ts'
 import { type Format, rowMaker } from './setting.ts'
 
-const row = rowMaker({ scopes: ['service'], level: LEVELS.schedules })
+const row = rowMaker(['service'])
 
 const ZONE: Format<string> = { accepted: 'an IANA time zone', examples: ['UTC', 'Europe/Berlin'], parse: parseZone }
 

@@ -45,7 +45,7 @@ interface LocalPort {
   readonly protocol: string | undefined
 }
 
-const row = rowMaker({ scopes: ['service'], level: LEVELS.basics })
+const row = rowMaker(['service'])
 
 const LONG_DURATION: Format<number> = {
   accepted: 'a duration',
@@ -90,7 +90,6 @@ export const SERVICE = {
     help: 'what new connections get while the last serving task is replaced on purpose: hold lets them wait up to 10 s',
     format: oneOf('hold', 'refuse'),
     byDefault: 'hold',
-    level: LEVELS.heldConnections,
     role: 'deployer',
   }),
   progressDeadline: row({
@@ -105,7 +104,6 @@ export const SERVICE = {
     help: 'a release fails if the share of 5xx answers of its new tasks exceeds that of the old ones by more than this',
     format: numberFrom(0, 1, /^\d(\.\d{1,6})?$/, ['0.01', '0.05']),
     unset: 'answers are not judged',
-    level: LEVELS.errorRatio,
     role: 'deployer',
   }),
   healthCheck: row({
@@ -113,7 +111,6 @@ export const SERVICE = {
     help: 'what a failing health check does: liveness replaces the task, readiness only takes it out of traffic',
     format: oneOf('liveness', 'readiness'),
     byDefault: 'liveness',
-    level: LEVELS.readiness,
     role: 'deployer',
   }),
   firstStart: row({
@@ -121,7 +118,6 @@ export const SERVICE = {
     help: 'how long a task that has never been healthy may fail its health check, which runs every few seconds meanwhile; `up` sets 10m, which `--first-start` and an automatic rollback may shorten',
     format: LONG_DURATION,
     byDefault: '0s',
-    level: LEVELS.projectHabits,
     role: 'deployer',
   }),
   imageVolumes: row({
@@ -129,7 +125,6 @@ export const SERVICE = {
     help: 'whether data in a `VOLUME` of the image outlives the task, in a stack; `up` sets keep',
     format: oneOf('keep', 'drop'),
     unset: 'it does only in a volume that `up` has made',
-    level: LEVELS.projectHabits,
     role: 'deployer',
   }),
   database: row({
@@ -137,14 +132,12 @@ export const SERVICE = {
     help: 'the data directory of a database: one server runs on it at a time, and waits for its folder; none: the service is no database',
     format: formatOf('an absolute path in the container, or none', ['none', '/data'], directoryOf),
     unset: 'guessed from the image and the command',
-    level: LEVELS.databaseLabel,
     role: 'deployer',
   }),
   expose: row({
     label: 'io.swarmctl.expose',
     help: 'further ports that new containers list as exposed; routes ignore them; `up` sets it from `expose`',
     format: formatOf('ports or ranges such as 80,5000-5010/udp', [], exposedOf),
-    level: LEVELS.movedServices,
     role: 'deployer',
   }),
   external: row({
@@ -155,7 +148,6 @@ export const SERVICE = {
       [],
       parseExternalHost,
     ),
-    level: LEVELS.externalServices,
     role: 'admin',
   }),
   formerNode: row({
@@ -163,7 +155,6 @@ export const SERVICE = {
     help: 'the node that gets new tasks whenever they fit there; `up` sets it for a service that relies on its host',
     format: formatOf('a host name', [], (text) => text || undefined),
     unset: 'tasks spread',
-    level: LEVELS.movedServices,
     role: 'deployer',
   }),
   keepHostname: row({
@@ -171,7 +162,6 @@ export const SERVICE = {
     help: 'with false, each new task of a project has its container’s id as its host name, although the service has data',
     format: flag('true', 'false'),
     byDefault: 'true',
-    level: LEVELS.keptHostNames,
     role: 'deployer',
   }),
   formerHostnames: row({
@@ -182,7 +172,6 @@ export const SERVICE = {
       [],
       parseFormerHostnames,
     ),
-    level: LEVELS.keptHostNames,
     role: 'deployer',
   }),
   restartMaxDelay: row({
@@ -198,7 +187,6 @@ export const SERVICE = {
     help: 'with false, no node resumes the tasks after a boot without a leader, although the cluster has this label',
     format: flag('true', 'false'),
     byDefault: 'true',
-    level: LEVELS.resume,
     role: 'deployer',
   }),
   pullPolicy: row({
@@ -232,7 +220,6 @@ export const SERVICE = {
     help: 'the service of the same stack in whose network namespace the tasks run',
     format: formatOf('the full name of a service', [], (text) => /^[a-zA-Z0-9][\w.-]{0,62}$/.exec(text)?.[0]),
     unset: 'their own',
-    level: LEVELS.pods,
     role: 'deployer',
   }),
   preStart: row({
@@ -243,7 +230,6 @@ export const SERVICE = {
       examples: [],
       parse: parsePreStart,
     },
-    level: LEVELS.hooks,
     role: 'deployer',
     adminValues: { name: 'privileged steps', has: (_, text) => hasPrivilegedStep(text) },
     needsHostAccess: hasPrivilegedStep,
@@ -257,7 +243,6 @@ export const SERVICE = {
     help: 'where a port is published whose number the cluster chooses; PORT is the container’s',
     format: NODE_ADDRESSES,
     unset: 'all addresses',
-    level: LEVELS.targetAddresses,
     role: 'deployer',
   }),
   publish: row({
@@ -266,7 +251,6 @@ export const SERVICE = {
     help: 'where the port with this number is published',
     format: NODE_ADDRESSES,
     unset: 'all addresses',
-    level: LEVELS.publishAddresses,
     role: 'deployer',
   }),
   staticAddress: row({
@@ -279,7 +263,6 @@ export const SERVICE = {
       parseStaticAddresses,
     ),
     unset: 'free addresses',
-    level: LEVELS.publishAddresses,
     role: 'deployer',
   }),
   socketRole: row({
@@ -287,7 +270,6 @@ export const SERVICE = {
     help: 'the role of the service’s tasks on the Docker socket that they bind',
     format: oneOf(...ROLES),
     unset: 'admin',
-    level: LEVELS.rbac,
     role: 'admin',
   }),
   socketStacks: row({
@@ -295,7 +277,6 @@ export const SERVICE = {
     help: 'the stacks in which they have that role',
     format: { accepted: 'names of stacks, separated by commas', examples: [], parse: stacksOf },
     unset: 'all stacks',
-    level: LEVELS.rbac,
     role: 'admin',
   }),
 }
@@ -316,7 +297,6 @@ function hookRow(phase: CommandPhase, help: string): Setting<readonly CommandHoo
       examples: [],
       parse: (text) => parseCommandHooks(phase, text),
     },
-    level: LEVELS.hooks,
     role: 'deployer',
     adminValues: { name: 'privileged commands', has: (_, text) => isPrivileged(text) },
     needsHostAccess: isPrivileged,

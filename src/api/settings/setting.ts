@@ -42,14 +42,8 @@ export interface Setting<T = unknown> {
   readonly byDefault?: string
   /** describes the default in words, if `byDefault` cannot express it fully */
   readonly unset?: string
-  /** the feature level from which all managers know the label */
-  readonly level: number
-  /** the values that need a higher feature level than `level`; `name` is what the error message calls them */
-  readonly newerValues?: {
-    readonly level: number
-    readonly name?: string
-    has(value: NoInfer<T>, text: string): boolean
-  }
+  /** for a label in a service's spec that 0.9.0 does not know: the feature level from which all managers know it */
+  readonly level?: number
   /** the minimum role that may set the label; cluster labels always require an admin */
   readonly role: Role
   /** values that require an admin, even if `role` is lower */
@@ -72,17 +66,16 @@ export interface DefaultedSetting<T> extends Setting<T> {
 
 export type ValueOf<S> = S extends Setting<infer T> ? T : never
 
-type Common = Pick<Setting, 'scopes' | 'level'>
-type Row<T> = Omit<Setting<T>, keyof Common | 'role'> & Partial<Pick<Setting, keyof Common | 'role'>>
+type Row<T> = Omit<Setting<T>, 'scopes' | 'role'> & Partial<Pick<Setting, 'scopes' | 'role'>>
 
 export interface RowMaker {
   <T>(row: Row<T> & { readonly byDefault: string }): DefaultedSetting<T>
   <T>(row: Row<T>): Setting<T>
 }
 
-/** Returns a function that builds the settings of one topic from common fields. The default role is admin. */
-export function rowMaker(common: Common): RowMaker {
-  return (<T>(row: Row<T>): Setting<T> => ({ role: 'admin', ...common, ...row })) as RowMaker
+/** Returns a function that builds the settings of one topic with these scopes by default. The default role is admin. */
+export function rowMaker(scopes: readonly Scope[]): RowMaker {
+  return (<T>(row: Row<T>): Setting<T> => ({ role: 'admin', scopes, ...row })) as RowMaker
 }
 
 const defaults = new WeakMap<Setting, unknown>()

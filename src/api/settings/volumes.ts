@@ -1,14 +1,13 @@
 // The settings that decide where data stays and how it is copied.
 
 import { durationMs } from '../../lib/go-text/units.ts'
-import { LEVELS } from '../feature-levels.ts'
 import { durationFrom, flag, formatOf, numberFrom, oneOf, textThat } from './formats.ts'
 import { rowMaker } from './setting.ts'
 
 export const MAX_COPIES = 8
 const MAX_HOOK_LENGTH = 4096
 
-const row = rowMaker({ scopes: ['volume'], level: LEVELS.volumes })
+const row = rowMaker(['volume'])
 
 export const VOLUME = {
   volumes: row({
@@ -16,7 +15,7 @@ export const VOLUME = {
     scopes: ['cluster', 'service'],
     help: 'whether a slot returns to the node that has its volumes',
     format: oneOf('stay', 'anywhere'),
-    unset: 'stay; anywhere in a cluster that version 0.1 has created',
+    unset: 'stay',
     role: 'deployer',
   }),
   binds: row({
@@ -53,7 +52,6 @@ export const VOLUME = {
     help: 'a copy that is older when its node is lost does not take over by itself',
     format: durationFrom('1s', '87600h', ['15m', '1h', '24h']),
     unset: '3 × copy-every, at least 15m',
-    level: LEVELS.lineages,
     role: 'deployer',
   }),
   writers: row({
@@ -62,7 +60,6 @@ export const VOLUME = {
     help: '1: two tasks never write to the volume at once; any: they may, without a warning, even database servers',
     format: oneOf('1', 'any'),
     unset: 'one database server; other programs may, with a warning',
-    level: LEVELS.lineages,
     role: 'deployer',
   }),
   emptyReplicas: row({
@@ -71,7 +68,6 @@ export const VOLUME = {
     help: 'whether a single database server that gets more replicas causes a warning and a hint',
     format: oneOf('warn', 'allow'),
     byDefault: 'warn',
-    level: LEVELS.emptyReplicas,
     role: 'deployer',
   }),
   fence: row({
@@ -79,7 +75,6 @@ export const VOLUME = {
     help: 'whether a node that is cut off stops the task before a copy takes over',
     format: flag('true', 'false'),
     byDefault: 'false',
-    level: LEVELS.lineages,
     role: 'deployer',
   }),
   copyHook: row({

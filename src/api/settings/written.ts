@@ -15,10 +15,10 @@ import { rowMaker, type Scope, type Setting } from './setting.ts'
 
 /** The label of a node that holds its ssh login. */
 export const SSH_LABEL = 'io.swarmctl.ssh'
-/** The name that `cluster create` has given a cluster. Its prefix is not that of settings, so that managers of every version store it. */
+/** The name that `cluster create` has given a cluster. It is stored with this prefix, which is not that of settings. */
 export const CLUSTER_NAME_LABEL = 'io.swarmctl-cluster.name'
 
-const row = rowMaker({ scopes: [], level: LEVELS.basics })
+const row = rowMaker([])
 
 export const WRITTEN: readonly Setting[] = [
   row({
@@ -52,7 +52,6 @@ export const WRITTEN: readonly Setting[] = [
     scopes: ['secret', 'config'],
     help: 'that it stays when its stack is pruned or removed, because a deployment has called it external',
     format: ANY_TEXT,
-    level: LEVELS.payloadMarks,
     role: 'deployer',
     writer: 'swarmctl',
   }),
@@ -61,7 +60,6 @@ export const WRITTEN: readonly Setting[] = [
     scopes: ['secret', 'config'],
     help: 'that `secret create` or `config create` has made it, although it has the label of a stack',
     format: ANY_TEXT,
-    level: LEVELS.payloadMarks,
     role: 'deployer',
     writer: 'swarmctl',
   }),
@@ -78,7 +76,6 @@ export const WRITTEN: readonly Setting[] = [
     scopes: ['volume'],
     help: 'the `VOLUME` of an image whose data the volume keeps',
     format: ANY_TEXT,
-    level: LEVELS.projectHabits,
     role: 'deployer',
     writer: 'swarmctl',
   }),
@@ -87,7 +84,6 @@ export const WRITTEN: readonly Setting[] = [
     scopes: ['service'],
     help: 'the node on which `up --node` keeps the service’s project',
     format: ANY_TEXT,
-    level: LEVELS.projectHabits,
     role: 'deployer',
     writer: 'swarmctl',
   }),

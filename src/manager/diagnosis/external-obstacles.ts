@@ -1,19 +1,21 @@
 // Says what keeps the names and routes of a service from leading to its outside host, for `why` and `status`.
 
 import { downNodeAdvice } from '../../api/external/last-task-text.ts'
-import type { Service } from '../../api/objects.ts'
+import type { Node, Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import { countText } from '../../lib/text/count-text.ts'
+import { someOf } from '../../lib/text/some-of.ts'
 import { redactedText, wholeView } from '../rbac/scoped-view.ts'
 import { refusedHost } from '../specs/external-checks.ts'
-import { nodeNames, nodesWithoutExternal } from '../specs/required-level.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
 import { isDown } from '../tasks/slots.ts'
 import { nodeReference } from '../volumes/records/volume-texts.ts'
 
 export type Obstacle = Omit<HintJson, 'Command'>
+
+const MAX_NAMED = 20
 
 export function externalObstacles(view: StoreView, service: Service): readonly Obstacle[] {
   const host = externalHost(service.spec)
@@ -27,7 +29,7 @@ export function externalObstacles(view: StoreView, service: Service): readonly O
   const [down] = lost
   if (down)
     obstacles.push({
-      Summary: `${waits}, and a task may still run on ${nodeNames(lost)}`,
+      Summary: `${waits}, and a task may still run on ${downNodeNames(lost)}`,
       Advice: `${downNodeAdvice({ reference: nodeReference(whole, down.id), isManager: down.spec.Role === 'manager' })}. Otherwise the wait ends after 24 hours.`,
     })
   else if (tasks.length > 0)
@@ -41,11 +43,10 @@ export function externalObstacles(view: StoreView, service: Service): readonly O
       Summary: redactedText(view, `${Name} cannot lead to its host: ${refused}`),
       Advice: 'Give the label another host, or the network another subnet.',
     })
-  const older = nodesWithoutExternal(whole)
-  if (older.length > 0)
-    obstacles.push({
-      Summary: `the name and routes of ${Name} do not lead to ${host} on ${nodeNames(older)}, whose swarmd is too old`,
-      Advice: 'Upgrade swarmd there, or drain the node.',
-    })
   return obstacles
+}
+
+/** "n2 (down), n3 (down)" */
+function downNodeNames(nodes: readonly Node[]): string {
+  return someOf(nodes.map((node) => `${node.description.Hostname || node.id} (down)`).sort(), MAX_NAMED)
 }

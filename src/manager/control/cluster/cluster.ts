@@ -1,6 +1,5 @@
 // The cluster's settings and join tokens, and the checks before a manager leaves.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Cluster, RootCa } from '../../../api/objects.ts'
 import { withoutNewAccesses } from '../../../api/rbac/remote-access.ts'
 import { settingsAndAccesses } from '../../../api/settings/cluster-settings.ts'
@@ -12,7 +11,6 @@ import { changedRootCa } from '../../ca/ca-config.ts'
 import type { ExternalSigner } from '../../ca/external-ca.ts'
 import { newUnlockKey } from '../../ca/unlock-key.ts'
 import type { ManagerObservation } from '../../render/render.ts'
-import { requireClusterLabelLevels } from '../../specs/required-level.ts'
 import { validateSwarmSpec } from '../../specs/swarm-spec.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -48,7 +46,6 @@ export async function updateCluster(
   await proposeCurrent(context, (view) => {
     const current = requireCluster(view)
     if (version !== current.meta.version || version !== cluster.meta.version) throw outOfSequence()
-    requireClusterLabelLevels(current, wanted.Labels)
     requireMovableRanges(view, wanted)
     const object: Cluster = {
       ...current,
@@ -78,9 +75,7 @@ async function rootCaAfter(
 ): Promise<RootCa> {
   const cluster = requireCluster(view)
   if (version !== cluster.meta.version) return cluster.rootCa // `updateCluster` then refuses the outdated version
-  const rootCa = await changedRootCa({ cluster, wanted, external, wallMs: clock.wallMs(), random })
-  if (rootCa.rotation !== cluster.rootCa.rotation) requireLevel(cluster, LEVELS.security, 'rotation of the root CA')
-  return rootCa
+  return changedRootCa({ cluster, wanted, external, wallMs: clock.wallMs(), random })
 }
 
 /** Removes the signing certificate and key from the spec, because they are stored only in `Cluster.rootCa`. */
@@ -93,7 +88,6 @@ function withoutSigner(spec: SwarmSpec): SwarmSpec {
 function unlockKeyAfter({ random }: ControlContext, current: Cluster, wanted: SwarmSpec, rotate: boolean): string {
   if (!wanted.EncryptionConfig?.AutoLockManagers) return ''
   if (current.unlockKey !== '' && !rotate) return current.unlockKey
-  requireLevel(current, LEVELS.security, 'autolock')
   return newUnlockKey(random)
 }
 
