@@ -27,7 +27,7 @@ export function withGivenFirstStart(task: Task): Task {
 /** Until when a task that fails its check runs on at the latest (RFC 3339); undefined if its first start is not what keeps it running. */
 export function firstStartEnd({ status, serviceLabels, desiredState, givenFirstStartMs }: Task): string | undefined {
   if (status.state !== 'starting' || desiredState !== 'running' || status.isUnconfirmed) return undefined
-  // An older worker reports neither the health nor the container's start.
+  // A status that an earlier version has stored has neither the health nor the container's start.
   const isFailing = status.startedAt ? status.health === 'unhealthy' : status.cause?.HealthCheck !== undefined
   const limitMs = isFailing && !checksReadiness(serviceLabels) && (givenFirstStartMs ?? firstStartMs(serviceLabels))
   const startMs = parseTime(status.startedAt ?? status.timestamp)

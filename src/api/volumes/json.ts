@@ -27,8 +27,8 @@ export interface VolumeJson {
   readonly Slots: readonly string[]
   /** where each service has last mounted the volume, if that is known */
   readonly Targets?: Readonly<Record<string, string>>
-  /** the image with which each service has last used the volume; absent under an older leader, like the next two */
-  readonly Images?: Readonly<Record<string, string>>
+  /** the image with which each service has last used the volume */
+  readonly Images: Readonly<Record<string, string>>
   readonly CreatedAt?: string
   readonly Source?: VolumeSource
   /** set if the volume has a name like those of `up`, but all its services have left it, or never had it from `up` */
@@ -89,15 +89,15 @@ export interface VolumeJson {
   readonly WrittenAt?: string
   /** other volumes, each as `node/name`, whose data has diverged from this volume's data */
   readonly DivergedFrom?: readonly string[]
-  /** The last failed action. `Node` is the node on which it failed, or empty if no attempt was possible. An older leader omits `Node`. */
-  readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string; readonly Node?: string }
+  /** The last failed action. `Node` is the node on which it failed, or empty if no attempt was possible. */
+  readonly Problem?: { readonly Action: string; readonly Message: string; readonly At: string; readonly Node: string }
 }
 
 export interface TransferJson {
   readonly Bytes: number
   readonly Percent: number
   readonly ElapsedMs: number
-  /** why the data is relayed through the leader; empty for a direct transfer, and absent under an older leader */
+  /** why the data is relayed through the leader; empty for a direct transfer, and absent for a download */
   readonly Detour?: string
 }
 
@@ -111,8 +111,8 @@ export interface VolumeCheckJson {
     readonly Problem: string
   }[]
   readonly Problems: readonly string[]
-  /** how long the next copy or backup of each volume in use will pause its containers; absent under an older leader */
-  readonly Pauses?: readonly { readonly Volume: string; readonly ExpectedMs: number; readonly MaxMs: number }[]
+  /** how long the next copy or backup of each volume in use will pause its containers */
+  readonly Pauses: readonly { readonly Volume: string; readonly ExpectedMs: number; readonly MaxMs: number }[]
   /** information for the user that is not about a failure */
   readonly Notes?: readonly string[]
 }

@@ -23,7 +23,7 @@ export interface VolumeRecord {
    * its own when this record moves to another node.
    */
   readonly replacement?: Lineage | undefined
-  /** the volume's lineage as its node has last reported it; undefined if the node's swarmd is too old */
+  /** the volume's lineage as its node has last reported it; undefined in a stored record until the node reports one */
   readonly lineage?: Lineage | undefined
   /**
    * Set while `nodeId` is not a node of the cluster. With `node`, an import expects a node to join, and `nodeId` holds its host name. With
@@ -127,17 +127,17 @@ export interface VolumeSlot {
   readonly service: string
   readonly serviceId: string
   readonly slot: number
-  /** The service's stack; empty: none. undefined in a claim that an older swarmd or an import created. */
+  /** The service's stack; empty: none. undefined in a claim that an import has created or an earlier version has stored. */
   readonly stack?: string
   /** When the slot got its claim (RFC 3339). The slots with the oldest claims stay when a service is scaled down. */
   readonly since?: string
-  /** the image of the slot's last task; undefined in a claim that an older swarmd, an import or a fill created */
+  /** the image of the slot's last task; undefined in a claim that an import or a fill has created or an earlier version has stored */
   readonly image?: string
   /** Where the slot's last task has mounted the volume. undefined like `image`, and if the mount's source is a template or a folder. */
   readonly target?: string
   /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
   readonly database?: string
-  /** The replica's host name, and when the cluster has recorded it (RFC 3339). From feature level 17 on. */
+  /** The replica's host name, and when the cluster has recorded it (RFC 3339). */
   readonly hostname?: DatedHostname
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */
   readonly isDisowned?: boolean
@@ -180,12 +180,12 @@ export interface VolumeMove {
 /** The last time that the volume was replaced by a copy. Writes between `takenAt` and `lostAt` are not in the volume. Times in RFC 3339. */
 export interface VolumeRecovery {
   readonly fromHostname: string
-  /** the volume's `backup` at that time, which the next run overwrites; absent if a manager up to 0.8.0 has led the recovery */
+  /** the volume's `backup` at that time, which the next run overwrites; absent in a recovery that 0.8.0 or earlier has stored */
   readonly backup?: VolumeBackup | undefined
   readonly takenAt: string
   readonly lostAt: string
   readonly at: string
-  /** Set once the operator has ended the warning. A manager up to 0.8.0 ignores it, and warns for the whole hour. */
+  /** Set once the operator has ended the warning. */
   readonly isDismissed?: boolean
 }
 

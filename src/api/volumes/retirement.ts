@@ -27,13 +27,13 @@ export interface DrainJson {
   readonly Availability: string
   /** The blockers. The field keeps an older word. */
   readonly Holds: readonly BlockerJson[]
-  /** The blockers of volumes that a drain does not end; they are known before it begins. Released managers leave them out. */
-  readonly Obstacles?: readonly BlockerJson[]
-  /** The folders of removed databases and removed replicas, which stay on the node but do not block it. Managers up to 0.7.0 leave them out. */
-  readonly Folders?: readonly { readonly Path: string; readonly Replicas: readonly string[] }[]
+  /** The blockers of volumes that a drain does not end; they are known before it begins. */
+  readonly Obstacles: readonly BlockerJson[]
+  /** The folders of removed databases and removed replicas, which stay on the node but do not block it. */
+  readonly Folders: readonly { readonly Path: string; readonly Replicas: readonly string[] }[]
 }
 
-/** Asks `DELETE /nodes/{id}` for a `NodeRemovalJson`. Without it, and from managers up to 0.8.0, the answer is empty like Docker's. */
+/** Asks `DELETE /nodes/{id}` for a `NodeRemovalJson`. Without it, the answer is empty like Docker's. */
 export const NOTES_HEADER = 'x-swarmd-notes'
 
 export interface NodeRemovalJson {

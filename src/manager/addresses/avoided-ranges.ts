@@ -22,6 +22,6 @@ export function avoidedRanges(view: Pick<StoreView, 'cluster' | 'list'>): Readon
 function rangesOf(node: Node): readonly string[] {
   // Either list may be the newer one.
   const reported = [...(node.dataPath?.privateRanges ?? []), ...(node.privateRanges ?? [])]
-  // An older worker reports no ranges, and a node behind a NAT advertises an address that none of its links has.
+  // A stored record may have no ranges, and a node behind a NAT advertises an address that none of its links has.
   return [...reported, ...privateRanges([node.status.address, node.dataPathAddress])]
 }

@@ -1,6 +1,5 @@
 // Chooses the address ranges that the nodes of a new cluster use internally, and checks whether an existing cluster can change them.
 
-import { hasFixedRanges } from '../../api/networks/data-plane.ts'
 import {
   collides,
   DEFAULT_NODE_RANGES,
@@ -28,11 +27,6 @@ interface SubnetSetting {
   readonly others: readonly string[]
   readonly excludesNetworks: boolean
   readonly collides: (subnet: string, other: Cidr) => boolean
-  /**
-   * Whether packets between nodes carry addresses of this range. If so, a change of the range disconnects nodes whose swarmd is too old to
-   * follow it.
-   */
-  readonly leavesNode: boolean
 }
 
 const SUBNET_SETTINGS: readonly SubnetSetting[] = [
@@ -43,13 +37,10 @@ const SUBNET_SETTINGS: readonly SubnetSetting[] = [
     others: ['10.238.0.0/15', '172.16.224.0/19'],
     excludesNetworks: true,
     collides: overlapsWith,
-    leavesNode: true,
   },
   ...RESERVED_RANGES.map((range) => ({
     ...range,
     collides: (subnet: string, other: Cidr) => collides(range, subnet, other),
-    // Of the reserved ranges, only the IPv6 prefix is used between nodes. The others are used only inside a node.
-    leavesNode: range.field === 'ipv6Prefix',
   })),
 ]
 const ENTRY_ADDRESSES: readonly string[] = [DEFAULT_NODE_RANGES.entryAddress, '10.237.254.77', '192.168.254.77']
@@ -91,8 +82,8 @@ export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, 
   const most = maxNodeNumber(wanted)
   const beyond = view.list('node').find(({ number }) => number > most)
   if (beyond)
-    throw invalidArgument(`label ${NODE_SUBNET_LABEL}: ${next.subnet} has no address for node ${nameOf(beyond)}`)
-  for (const { field, label, excludesNetworks, collides, leavesNode } of SUBNET_SETTINGS) {
+    throw invalidArgument(`label ${NODE_SUBNET_LABEL}: ${next.subnet} has no address for node ${hostnameOrId(beyond)}`)
+  for (const { field, label, excludesNetworks, collides } of SUBNET_SETTINGS) {
     const subnet = next[field]
     if (subnet === now[field]) continue
     const networks = excludesNetworks ? view.list('network') : []
@@ -106,12 +97,7 @@ export function requireMovableRanges(view: Pick<StoreView, 'list' | 'cluster'>, 
       reportedRoutes(view)
         .overlapping(range)
         .find(({ cidr }) => collides(subnet, cidr))
-    if (route) throw refusal(label, subnet, `the route ${formatCidr(route.cidr)} of node ${nameOf(route.node)}`)
-    const old = view
-      .list('node')
-      .find(({ status, dataPath }) => status.state === 'ready' && dataPath && hasFixedRanges(dataPath))
-    if (old && leavesNode && subnet !== DEFAULT_NODE_RANGES[field])
-      throw invalidArgument(`label ${label}: upgrade swarmd on node ${nameOf(old)} first`)
+    if (route) throw refusal(label, subnet, `the route ${formatCidr(route.cidr)} of node ${hostnameOrId(route.node)}`)
   }
 }
 
@@ -124,6 +110,6 @@ function refusal(label: string, subnet: string | undefined, what: string): Error
   return invalidArgument(`label ${label}: ${subnet} overlaps with ${what}`)
 }
 
-function nameOf({ description, id }: Node): string {
+function hostnameOrId({ description, id }: Node): string {
   return description.Hostname ?? id
 }

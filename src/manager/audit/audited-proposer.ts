@@ -8,7 +8,6 @@ import {
   storedRecord,
   userName,
 } from '../../api/cluster/audit.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Audit } from '../../api/objects.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
 import type { Action } from '../../api/rbac/rights.ts'
@@ -30,8 +29,8 @@ export interface AuditedProposerOptions {
   /** the whole store, including the objects that the caller may not see */
   readonly view: StoreView
   readonly clock: Pick<Clock, 'wallMs'>
-  /** Called after each applied transaction. `isStored` is false if the record was not stored, because some manager is too old for it. */
-  readonly applied?: (record: IdentifiedRecord, isStored: boolean) => void
+  /** Called after each applied transaction. */
+  readonly applied?: () => void
 }
 
 const NO_META: Audit['meta'] = { version: 0, createdAt: '', updatedAt: '' }
@@ -53,10 +52,9 @@ export function auditedProposer(
         return proposer.propose(transaction)
       const done = doneRecord(request, changedObjects(view, transaction), clock.wallMs())
       const record = { id: freeId(), ...storedRecord(done) }
-      const isStored = hasFeature(view.cluster(), 'rbac')
       try {
-        const index = await proposer.propose(isStored ? [...transaction, creationOf(record)] : transaction)
-        applied?.(record, isStored)
+        const index = await proposer.propose([...transaction, creationOf(record)])
+        applied?.()
         return index
       } catch (error) {
         taken.delete(record.id)

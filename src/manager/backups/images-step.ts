@@ -13,7 +13,6 @@ import { nodeName } from '../volumes/records/volume-texts.ts'
 import { type ImageChoice, type ImageSource, imageChoices } from './image-choices.ts'
 import { listSnapshots } from './list-snapshots.ts'
 import { accessOf, changeRepository, originOf } from './repository.ts'
-import { knows } from './repository-nodes.ts'
 import type { StepContext } from './step-context.ts'
 import { usedImages } from './used-images.ts'
 
@@ -98,7 +97,7 @@ async function imagesOn(
 /** The record for an image whose content the repository has already, maybe under another name. */
 function reused({ name, isUnverified, sources }: ImageChoice, stored: readonly StoredImage[]): StoredImage | undefined {
   // An unverified image is stored again as soon as a node can verify it.
-  const needsCheck = sources.some(checksImages)
+  const needsCheck = sources.some(hasRestic)
   const same = stored.filter(
     ({ fingerprint, isWhole }) => fingerprint === sources[0]?.image.fingerprint && (isWhole || !needsCheck),
   )
@@ -107,16 +106,14 @@ function reused({ name, isUnverified, sources }: ImageChoice, stored: readonly S
   return own ?? (other && { ...other, name, ...(isUnverified && { isUnverified }) })
 }
 
-function checksImages({ node }: ImageSource): boolean {
-  return node.description.ResticProblem === '' && knows(node, 'checkedBackups')
+function hasRestic({ node }: ImageSource): boolean {
+  return node.description.ResticProblem === ''
 }
 
 /** One engine may export the layers that another lacks. */
 async function store(context: StepContext, choice: ImageChoice): Promise<StoredImage> {
   const { sources } = choice
-  const able = sources.filter(
-    sources.some(checksImages) ? checksImages : ({ node }) => node.description.ResticProblem === '',
-  )
+  const able = sources.filter(hasRestic)
   let failure: unknown
   for (const source of able.length > 0 ? able : sources.slice(0, 1)) {
     try {
@@ -132,10 +129,9 @@ async function store(context: StepContext, choice: ImageChoice): Promise<StoredI
 async function storeFrom(
   context: StepContext,
   { name, isUnverified }: ImageChoice,
-  source: ImageSource,
+  { node, image }: ImageSource,
 ): Promise<StoredImage> {
   const { view, commands, repository, run, clock, signal } = context
-  const { node, image } = source
   const problem = node.description.ResticProblem
   if (problem) throw new CodedError('RESTIC_MISSING', `node ${nodeName(view, node.id)} has it, but ${problem}`)
   const { snapshotId } = await new BackupCommands(commands, node.id, signal).storeImage({
@@ -152,6 +148,6 @@ async function storeFrom(
     fingerprint: image.fingerprint,
     snapshotId,
     ...(isUnverified && { isUnverified }),
-    ...(checksImages(source) && { isWhole: true }),
+    isWhole: true,
   }
 }

@@ -2,7 +2,6 @@
 // it, but restic replaces the key when the password changes.
 
 import type { RecordedKeys } from '../../api/backups/records.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { accessOf, changeRepository } from './repository.ts'
@@ -11,21 +10,16 @@ import type { StepContext } from './step-context.ts'
 
 /** @throws {CodedError} REPOSITORY_PASSWORD */
 export async function requirePasswordKey(context: StepContext): Promise<void> {
-  const { view, commands, signal } = context
-  if (!hasFeature(view.cluster(), 'checkedBackups')) return
+  const { commands, signal } = context
   const repository = accessOf(context.repository)
   const known = context.repository.keys.passwordKeyIds
-  // 0.4.0 recorded no key id. Its `init` added the nodes' key, so the user's key is among the older ones.
+  // A repository that 0.4.0 has stored has no key id. Its `init` added the nodes' key, so the user's key is among the older ones.
   const command = {
     kind: 'list-keys',
     repository,
     ...(!known && repository.keyId && { before: repository.keyId }),
   } as const
-  const ids = await onRepositoryNode(
-    context,
-    (nodeId) => new BackupCommands(commands, nodeId, signal).ids(command),
-    'checkedBackups',
-  )
+  const ids = await onRepositoryNode(context, (nodeId) => new BackupCommands(commands, nodeId, signal).ids(command))
   if (!known) await changeKeys(context, { passwordKeyIds: ids })
   const needed = known ?? ids
   if (needed.length > 0 && needed.every((id) => ids.includes(id))) return
@@ -43,7 +37,7 @@ export async function removeReplacedKeys(context: StepContext): Promise<string> 
   for (const id of replacedKeyIds) {
     const command = { kind: 'remove-key', repository: accessOf(context.repository), id } as const
     try {
-      await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal), 'checkedBackups')
+      await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
     } catch (error) {
       if (signal.aborted || !(error instanceof CodedError)) throw error
       return `the old password still opens the repository, with the key ${id.slice(0, 8)}: ${errorMessage(error)}`

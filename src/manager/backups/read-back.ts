@@ -2,7 +2,6 @@
 // snapshots reuse old packs without reading them. About once a day it also reads a part of the data, so that all data is read in turn.
 
 import type { ReadBack } from '../../api/backups/records.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
@@ -23,18 +22,16 @@ export function duePart(last: ReadBack | undefined, nowMs: number): number | und
 }
 
 export async function readBack(context: StepContext): Promise<string> {
-  const { view, commands, repository, clock, signal } = context
+  const { commands, repository, clock, signal } = context
   const { readBack: last, damage } = repository
   if (context.run.repair || damage?.isRemoved) return endDamage(context)
   // Keep failing on known damage: new snapshots may depend on it, and this run may read a different part.
   if (damage) throw new CodedError('REPOSITORY_DAMAGED', damage.message)
   const part = duePart(last, clock.wallMs())
-  const feature = part === undefined ? 'checkedBackups' : 'basics'
-  if (part === undefined && !hasFeature(view.cluster(), feature)) return ''
   const at = formatTime(clock.wallMs())
   const command = { kind: 'check-repository', repository: accessOf(repository), part, parts: PARTS } as const
   try {
-    await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal), feature)
+    await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
   } catch (error) {
     const found = { part: part ?? last?.part ?? 1, at: last?.damage ? last.at : at, damage: errorMessage(error) }
     if (errorCode(error) === 'REPOSITORY_DAMAGED') await changeRepository(context, () => ({ readBack: found }))

@@ -25,7 +25,7 @@ export async function removeDamage(context: StepContext): Promise<void> {
   // The record comes first, because an interrupted repair may leave snapshots without their data.
   await changeRepository(context, (current) => ({ damage: { ...(damageOf(current) ?? begun), isRemoved: undefined } }))
   const command = { kind: 'repair-repository', repository } as const
-  await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal), 'checkedBackups')
+  await onRepositoryNode(context, (nodeId) => commands.call(nodeId, command, signal))
   await changeRepository(context, ({ damage = begun, repairCount = 0 }) =>
     signal.aborted ? undefined : { damage: { ...damage, isRemoved: true }, repairCount: repairCount + 1 },
   )
@@ -58,7 +58,7 @@ export async function endDamage(context: StepContext): Promise<string> {
   const forgotten = broken.filter((id) => !left.includes(id))
   const names = (ids: readonly string[], unlisted: string): string =>
     someOf(
-      ids.map((id) => nameOf(id, own.get(id), unlisted)),
+      ids.map((id) => snapshotText(id, own.get(id), unlisted)),
       NAMED,
     )
   if (left.length > 0) {
@@ -90,10 +90,8 @@ export async function endDamage(context: StepContext): Promise<string> {
 function listBroken(context: StepContext): Promise<readonly string[]> {
   const { commands, signal } = context
   const repository = accessOf(context.repository)
-  return onRepositoryNode(
-    context,
-    (nodeId) => new BackupCommands(commands, nodeId, signal).ids({ kind: 'list-broken-snapshots', repository }),
-    'checkedBackups',
+  return onRepositoryNode(context, (nodeId) =>
+    new BackupCommands(commands, nodeId, signal).ids({ kind: 'list-broken-snapshots', repository }),
   )
 }
 
@@ -104,7 +102,7 @@ function restoresOf(view: StoreView, ids: readonly string[]): string {
   return commands.size > 0 ? someOf([...commands], NAMED) : ''
 }
 
-function nameOf(id: string, snapshot: Snapshot | undefined, unlisted: string): string {
+function snapshotText(id: string, snapshot: Snapshot | undefined, unlisted: string): string {
   const what = !snapshot ? unlisted : snapshot.kind === 'state' ? 'state' : snapshot.name
   return `${id.slice(0, 8)} (${what})`
 }

@@ -1,6 +1,5 @@
 // Chooses the node that runs restic for a command about the repository itself, such as a listing.
 
-import { type Feature, LEVELS } from '../../api/feature-levels.ts'
 import type { Node } from '../../api/objects.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -26,7 +25,7 @@ const OF_ONE_NODE: ReadonlySet<string> = new Set([
 export function resticObstacle(node: Node | undefined): string {
   if (!node) return 'it was removed from the cluster'
   if (isDown(node)) return 'it is down'
-  return node.description.ResticProblem ?? 'its swarmd is too old for backups: upgrade it'
+  return node.description.ResticProblem ?? 'it has not reported on restic yet'
 }
 
 /**
@@ -41,10 +40,6 @@ export function resticNodes(view: StoreView): readonly Node[] {
     .sort((a, b) => rank(a) - rank(b) || compareText(a.id, b.id))
 }
 
-export function knows({ olderLevel = Infinity }: Node, feature: Feature): boolean {
-  return olderLevel >= LEVELS[feature]
-}
-
 export function noRestic(view: StoreView, who: 'node' | 'manager'): CodedError {
   const manager = view.list('node').find((node) => node.role === 'manager' && !isDown(node))
   const why = manager ? ` (${nodeName(view, manager.id)}: ${resticObstacle(manager)})` : ''
@@ -53,17 +48,14 @@ export function noRestic(view: StoreView, who: 'node' | 'manager'): CodedError {
 
 /**
  * Calls `work` on one node after another, while the failure may be specific to the node.
- * @param feature what the node must support
  * @throws the first node's error if all fail
  */
 export async function onRepositoryNode<T>(
   { view, signal }: { readonly view: StoreView; readonly signal: AbortSignal },
   work: (nodeId: string) => Promise<T>,
-  feature: Feature = 'basics',
 ): Promise<T> {
   let first: unknown
-  const able = resticNodes(view).filter((node) => knows(node, feature))
-  for (const { id } of able.slice(0, MAX_NODES)) {
+  for (const { id } of resticNodes(view).slice(0, MAX_NODES)) {
     try {
       return await work(id)
     } catch (error) {

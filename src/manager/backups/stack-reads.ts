@@ -33,8 +33,8 @@ export interface Batch {
 
 /** Stacks that span nodes come first, while all their nodes are free at the same time. */
 export function batchesOf(view: StoreView, volumes: readonly Volume[]): readonly Batch[] {
-  const keyOf = (volume: Volume): string => stackOf(view, volume) || `/${volume.nodeId}`
-  return [...groupBy(volumes, keyOf)]
+  const stackOrNode = (volume: Volume): string => stackOf(view, volume) || `/${volume.nodeId}`
+  return [...groupBy(volumes, stackOrNode)]
     .sort(([a], [b]) => compareText(a, b))
     .map(([, own]) => ({
       stack: stackOf(view, own[0]!),

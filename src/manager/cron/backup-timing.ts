@@ -9,7 +9,7 @@ import { type Timing, timingProblem } from './due-times.ts'
 /** undefined if only users start backups */
 export function backupTiming(labels: Labels | undefined): Timing | undefined {
   const timing = timingOf(labels)
-  // An older leader may have stored the label without a check. Daily backups are better than none.
+  // An earlier version may have stored the label without a check. Daily backups are better than none.
   return timing && timingProblem(timing) ? timingOf({ ...labels, [BACKUPS.schedule.label]: '@daily' }) : timing
 }
 

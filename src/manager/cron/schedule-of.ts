@@ -1,7 +1,6 @@
 // Reads a service's schedule from swarmctl's labels or, if a cluster setting enables it, from swarm-cronjob's labels.
 
 import { cronjobOf } from '../../api/cron/swarm-cronjob.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { CLUSTER_SCHEDULES, SCHEDULE } from '../../api/settings/schedules.ts'
 import { settingValue, type ValueOf, validValue } from '../../api/settings/setting.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -27,7 +26,7 @@ export function scheduleOf(view: View, spec: ServiceSpec): Schedule | undefined 
   const own = isJob(spec) ? Labels[SCHEDULE.expression.label] : undefined
   const cronjob = own === undefined ? cronjobOf(spec) : undefined
   const text = cronjob?.ends && readsCronjobLabels(view) ? cronjob.schedule : own
-  if (text === undefined || !hasFeature(view.cluster(), 'schedules')) return undefined
+  if (text === undefined) return undefined
   const expression = validValue(SCHEDULE.expression, SCHEDULE.expression.label, text)
   if (!expression) return undefined
   const labels = cronjob

@@ -109,8 +109,7 @@ function nodeWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefi
   if (wait) return withDetails(view, task, wait as WorkerWait, nowMs)
   const For = impliedWait(task)
   if (!For) return task.desiredState === 'ready' ? undefined : { For: 'worker', Node }
-  // An older worker does not say when something else holds the container back.
-  return For === 'container' && node.olderLevel !== undefined ? undefined : withDetails(view, task, { For }, nowMs)
+  return withDetails(view, task, { For }, nowMs)
 }
 
 function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: WorkerWait, nowMs: number): TaskWait {

@@ -2,7 +2,6 @@
 // several have it, the proxy follows the spec of the oldest task that serves, so that a failed update never reconfigures the proxy. The
 // data plane redirects the proxy's connections to the port that each other task uses.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import { specsInUse } from '../../api/object-facts.ts'
 import type { Service, Task } from '../../api/objects.ts'
@@ -46,10 +45,10 @@ export function liveRoutes(view: StoreView, service: Service, read: RouteReader)
 
   const served = serving.sort((a, b) => (isOlder(a, b) ? -1 : 1)).map((task) => specOf(service, task))
   const ranked = new Set([...served, ...specsInUse(service)])
-  const wantedByKey = groupBy(current, ({ route }) => keyOf(route))
+  const wantedByKey = groupBy(current, ({ route }) => routeKey(route))
   const chosen = new Map<string, readonly LiveRoute[]>()
   for (const spec of ranked)
-    for (const [key, routes] of groupBy(routesOf(spec), ({ route }) => keyOf(route))) {
+    for (const [key, routes] of groupBy(routesOf(spec), ({ route }) => routeKey(route))) {
       if (chosen.has(key)) continue
       const wanted = wantedByKey.get(key) ?? []
       chosen.set(
@@ -58,18 +57,18 @@ export function liveRoutes(view: StoreView, service: Service, read: RouteReader)
       )
     }
   // The order decides between routes of equal priority, so it must not follow the tasks.
-  const keys = new Set(specsInUse(service).flatMap((spec) => read(spec).routes.map(keyOf)))
+  const keys = new Set(specsInUse(service).flatMap((spec) => read(spec).routes.map(routeKey)))
   return [...keys].flatMap((key) => chosen.get(key) ?? [])
 }
 
 /** Maps the port that a route has in another spec to the port that it has in the task's own spec. */
 export function ownRoutePorts(view: StoreView, task: Task): OverlayEndpoint['routePorts'] {
   const service = view.get('service', task.serviceId)
-  if (!service || !hasFeature(view.cluster(), 'liveSpecs')) return undefined
+  if (!service) return undefined
   const read = routeReader(view)
   const { exposedPorts: exposed = [], listeningPorts = [] } = task.status
   const portsOf = (spec: ServiceSpec | undefined): readonly (readonly [key: string, port: number])[] =>
-    read(spec).routes.map((route) => [keyOf(route), portOfRoute(route, containerPorts(spec, exposed))])
+    read(spec).routes.map((route) => [routeKey(route), portOfRoute(route, containerPorts(spec, exposed))])
   const own = new Map(portsOf(specOf(service, task)))
   const used = new Set(own.values())
   // A proxy still uses the port of the previous spec for a moment after the last task of that spec was told to stop.
@@ -95,7 +94,7 @@ function specOf(service: Service, task: Task): ServiceSpec {
   return liveSpecOf(service, task)?.spec ?? service.spec
 }
 
-function keyOf(route: Route): string {
+function routeKey(route: Route): string {
   return `${route.scheme} ${routeClaim(route) ?? routeUrl(route)}`
 }
 

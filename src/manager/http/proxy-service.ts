@@ -1,7 +1,6 @@
 // The service that runs Caddy, and the reasons why it cannot run.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
 import type { Cluster, Node, Service } from '../../api/objects.ts'
@@ -16,8 +15,7 @@ import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
 import type { StoreView } from '../store/types.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
 
-const OLDER_LEADERS_IMAGE = 'caddy:2.11.2'
-const FORMER_DEFAULT_IMAGES: readonly string[] = ['caddy:2.11', OLDER_LEADERS_IMAGE]
+const FORMER_DEFAULT_IMAGES: readonly string[] = ['caddy:2.11', 'caddy:2.11.2']
 
 const port = (Protocol: 'tcp' | 'udp', number: number): PortConfig => ({
   Protocol,
@@ -35,7 +33,7 @@ const FIRST_SPEC: ServiceSpec = {
       CapabilityDrop: ['ALL'],
       CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
       StopGracePeriod: 30e9,
-      // The source is a placeholder that workers replace. A worker that is too old for the proxy rejects the task, naming this path.
+      // The source is a placeholder that workers replace. It is stored in the specs of existing proxies.
       Mounts: [{ Type: 'bind', Source: '/run/swarmd/proxy-needs-feature-level-5', Target: PROXY_FOLDER }],
     },
   },
@@ -60,9 +58,7 @@ export function proxySpec({ image, constraints }: HttpSettings, spec: ServiceSpe
 }
 
 export function newProxySpec(cluster: Cluster | undefined): ServiceSpec {
-  const settings = httpSettings(cluster?.spec)
-  const image = settings.image ?? (hasFeature(cluster, 'proxyImage') ? undefined : OLDER_LEADERS_IMAGE)
-  return proxySpec({ ...settings, image }, storedServiceSpec(FIRST_SPEC, PROXY_SERVICE))
+  return proxySpec(httpSettings(cluster?.spec), storedServiceSpec(FIRST_SPEC, PROXY_SERVICE))
 }
 
 export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constraints }: HttpSettings): boolean {
@@ -73,7 +69,7 @@ export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constrai
 
 /**
  * The proxy's image: the one that the settings name, or else the default. A proxy that runs a former default image keeps it after an
- * upgrade, because its nodes may be unable to pull another image, and an older leader would change it back at each election.
+ * upgrade, because its nodes may be unable to pull another image.
  */
 function wantedImage(named: string | undefined, current: string | undefined): string {
   return named ?? FORMER_DEFAULT_IMAGES.find((former) => former === current) ?? PROXY.image.byDefault

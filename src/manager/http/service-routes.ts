@@ -1,7 +1,6 @@
 // The routes that the labels of services ask for.
 
 import { isDeepStrictEqual } from 'node:util'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { labelRoutes } from '../../api/http/route-labels.ts'
 import type { PublicPorts, Service } from '../../api/objects.ts'
@@ -27,16 +26,11 @@ const UNREACHABLE: ServiceRoutes = {
 /** Caches the routes of each spec, which never changes. A spec that uses the middlewares of another service is not cached. */
 const parsed = new WeakMap<ServiceSpec, ServiceRoutes>()
 
-function supportsRoutes(view: StoreView): boolean {
-  return hasFeature(view.cluster(), 'http')
-}
-
 /**
  * Returns a function that reads a spec's routes; use it only until the store changes. If a service has swarmctl's own route label, its
  * Traefik labels are ignored.
  */
 export function routeReader(view: StoreView): RouteReader {
-  if (!supportsRoutes(view)) return () => NONE
   const { readsTraefik } = httpSettings(view.cluster()?.spec)
   const shared = middlewareFinder(view)
   return (spec) => {

@@ -5,7 +5,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited } from '../../api/convergence/slot-task.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
@@ -72,11 +71,8 @@ export class AwaitedPorts {
     const publicPorts = wouldClose || isRepeated ? this.#required(mayStandBy) : undefined
     const heldPorts =
       predecessor && isStarting(predecessor) && quick.length === 0 ? (predecessor.heldPorts ?? []) : quick
-    const mayHold = predecessorId !== '' && hasFeature(this.#view.cluster(), 'heldConnections')
-    const followsListener =
-      predecessor !== undefined &&
-      isListener(predecessor, this.#service) &&
-      hasFeature(this.#view.cluster(), 'firstListener')
+    const mayHold = predecessorId !== ''
+    const followsListener = predecessor !== undefined && isListener(predecessor, this.#service)
     return {
       awaitedPorts: common,
       ...(followsListener && { followsListener }),
@@ -132,7 +128,7 @@ export class AwaitedPorts {
   #required(mayStandBy: boolean): PublicPorts | undefined {
     const named = this.#namedNow()
     const goesOn = currentUpdateSettings(this.#service).failureAction === 'continue'
-    if (named.ports.length === 0 || goesOn || !hasFeature(this.#view.cluster(), 'publicPorts')) return undefined
+    if (named.ports.length === 0 || goesOn) return undefined
     const mayAwaitLock = startsFirst(this.#view, this.#service)
     return { ...named, ...(mayAwaitLock && { mayAwaitLock }), ...(mayStandBy && { mayStandBy }) }
   }
@@ -178,7 +174,7 @@ export class AwaitedPorts {
 
   /** The ports of the model. If the new spec no longer publishes or routes one of them, its new ports are expected instead. */
   #followingSpec(model: Task, reported = model.status.listeningPorts): readonly number[] {
-    // A worker of 0.3.0 reports no ports.
+    // A status that 0.3.0 has stored has no ports.
     const ports = reported ?? targetPorts(model.endpoint?.spec)
     const [before, now] = [this.#versionOf(model).named.ports, this.#namedNow().ports]
     const added = now.filter((port) => !before.includes(port))

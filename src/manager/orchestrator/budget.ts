@@ -122,7 +122,7 @@ function mayListenSoon(plan: ServicePlan, task: Task): boolean {
  * the turn through a short cut.
  */
 function interruptedSlots(plan: ServicePlan): readonly Slot[] {
-  if (!isGlobal(plan.service.spec) || plan.startsFirst || !plan.keepsUnknownTasks) return []
+  if (!isGlobal(plan.service.spec) || plan.startsFirst) return []
   const keepsTurn = (task: Task): boolean =>
     isStoppedForUpdate(plan, task) && plan.isWithin(task.meta.updatedAt, TIMES.oneCutMs)
   return slotsOf(plan.storedTasks(), true).filter(

@@ -23,7 +23,6 @@ export function preparationOf(plan: ServicePlan, successor: Task): Preparation {
     return typeof image === 'object' ? image : image === 'fetching' ? 'preparing' : 'prepared'
   }
   if (hasNoNode(successor)) return 'no-node'
-  if (!plan.preparesFirst) return 'prepared'
   return compareTaskStates(successor.status.state, 'ready') >= 0 && !hasEnded(successor) && !isDelayed(plan, successor)
     ? 'prepared'
     : 'preparing'

@@ -1,6 +1,5 @@
 // Creates tasks from a service's current spec.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Cluster, Service, Task, TaskOrigin, Turn } from '../../api/objects.ts'
@@ -45,7 +44,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
     kind: 'task',
     id,
     meta: { version: 0, createdAt: time, updatedAt: time },
-    ...(request.index !== undefined && hasFeature(cluster, 'clocks') && { createdIndex: request.index }),
+    ...(request.index !== undefined && { createdIndex: request.index }),
     spec: template,
     specVersion: service.specVersion,
     serviceId: service.id,

@@ -129,7 +129,7 @@ export class MoveReasons {
       .tasksOfSlot(serviceId, slot)
       .filter(({ origin }) => origin?.rebalanceId === rebalance.id && origin.predecessorId === id)
     const coming = made.find((one) => isLive(one) && !hasEnded(one))
-    // An older leader creates the successor without a note on the old task.
+    // In the stored state of an earlier version, the old task has no note of its successor.
     if (coming)
       return {
         kind: 'rebalance',

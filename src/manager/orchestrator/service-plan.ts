@@ -3,7 +3,6 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
 import type { Cluster, MoveReason, Node, Service, Task, Volume } from '../../api/objects.ts'
 import { compareTaskStates, type ServiceSpec, type TaskState } from '../../api/spec.ts'
@@ -31,7 +30,7 @@ import { ServerGap, stopsServers } from '../tasks/server-gap.ts'
 import { serverStepOf } from '../tasks/server-steps.ts'
 import { currentUpdateSettings, isJob, serviceKind, type UpdateSettings } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
-import { isDown, isLive, isOlder, isOnTrial, isRunning, keepsUnknownTasks, mayRun, type Slot } from '../tasks/slots.ts'
+import { isDown, isLive, isOlder, isOnTrial, isRunning, mayRun, type Slot } from '../tasks/slots.ts'
 import { stopAtField } from '../tasks/stop-time.ts'
 import { DirtyTasks } from '../tasks/task-dirty.ts'
 import { isPaused, isUnderWay, progressOf, startsFirst, waitsForPort } from '../tasks/update-run.ts'
@@ -227,23 +226,10 @@ export class ServicePlan {
     return this.#startsFirst
   }
 
-  /** Whether the cluster's feature level allows a stop-first update to prepare the successor before the old task stops. */
-  get preparesFirst(): boolean {
-    return hasFeature(this.#cluster, 'safeUpdates')
-  }
-
   /** When half the time limit of the service's release is over; Infinity without one. Released clients give up at that limit by their own clock. */
   get releaseHalfTimeMs(): number {
     const release = this.#view.get('release', this.service.releaseId ?? '')
     return release?.timeoutMs ? parseTime(release.meta.createdAt) + release.timeoutMs / 2 : Infinity
-  }
-
-  get keepsUnknownTasks(): boolean {
-    return hasFeature(this.#cluster, 'unknownTasks')
-  }
-
-  get namesMissingReplica(): boolean {
-    return hasFeature(this.#cluster, 'missingReplicas')
   }
 
   nodes(): readonly Node[] {
@@ -260,7 +246,7 @@ export class ServicePlan {
   keepsVersion(task: Task): boolean {
     const { service } = this
     const isInDoubt = this.isPaused || waitsForPort(service) || (this.isUntried && this.#isLostBeforeTurn(task))
-    if (!isInDoubt || !hasFeature(this.#cluster, 'safeUpdates')) return false
+    if (!isInDoubt) return false
     // A copy that differs only in the placement stays a copy, even if it has landed on a node that meets the new constraints.
     const isOld = task.hasKeptVersion ? this.#dirty.has(task, undefined) : this.isDirty(task)
     return isOld && isRepeatable(this.#view, service, task)
@@ -445,9 +431,8 @@ export class ServicePlan {
   /** Whether the task may be running on a silent node. One-off commands and `pre_start` steps have ended for their callers by then. */
   #mayReturn(task: Task): boolean {
     const node = this.node(task.nodeId)
-    if (!node || !isDown(node) || !mayRun(task) || task.desiredState === 'ready' || task.standsFor || task.oneOff)
-      return false
-    return this.keepsUnknownTasks && keepsUnknownTasks(node)
+    if (!node || !isDown(node)) return false
+    return mayRun(task) && task.desiredState !== 'ready' && !task.standsFor && !task.oneOff
   }
 
   decision(): Decision {

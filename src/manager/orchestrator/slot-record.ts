@@ -1,4 +1,4 @@
-// Reads the record of a slot. It is stored in the slot's live tasks, so one transaction changes both, and older leaders keep it intact.
+// Reads the record of a slot. It is stored in the slot's live tasks, so one transaction changes both.
 
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import type { Task, Turn } from '../../api/objects.ts'

@@ -23,8 +23,7 @@ export type Order = 'start-first' | 'prepare-first' | 'stop-first'
 
 export function orderOf(plan: ServicePlan, slot: SlotRecord): Order {
   if (!mayRunOn(slot) || slot.reason?.kind === 'volume') return 'stop-first'
-  if (mayOverlap(plan, slot)) return 'start-first'
-  return plan.preparesFirst ? 'prepare-first' : 'stop-first'
+  return mayOverlap(plan, slot) ? 'start-first' : 'prepare-first'
 }
 
 function mayOverlap(plan: ServicePlan, { task, reason, state, works }: SlotRecord): boolean {
@@ -34,7 +33,7 @@ function mayOverlap(plan: ServicePlan, { task, reason, state, works }: SlotRecor
   return reason?.kind !== 'volume' && plan.startsFirst
 }
 
-/** A successor that the slot would not create now, or a third task, which only an older leader leaves behind. */
+/** A successor that the slot would not create now, or a third task, which only the stored state of an earlier version has. */
 export function unwantedTask(plan: ServicePlan, slot: SlotRecord): Task | undefined {
   const { task, successor, live } = slot
   if (successor && !isWanted(plan, slot, successor)) return successor

@@ -24,7 +24,7 @@ interface SlotKey {
   readonly nodeId: string
 }
 
-function keyOf(task: Task): string {
+function slotKeyText(task: Task): string {
   return `${task.serviceId}/${task.slot}/${task.slot > 0 ? '' : task.nodeId}`
 }
 
@@ -46,7 +46,7 @@ export class TaskReaper implements Controller {
 
   *start(view: StoreView): Iterable<string | undefined> {
     for (const [at, task] of view.list('task').entries()) {
-      if (hasEnded(task) || task.desiredState === 'remove') yield keyOf(task)
+      if (hasEnded(task) || task.desiredState === 'remove') yield slotKeyText(task)
       else if (at % 100 === 0) yield undefined
     }
   }
@@ -60,9 +60,9 @@ export class TaskReaper implements Controller {
           ? view.tasksOfSlot(next.serviceId, next.slot).length !== 1
           : (hasEnded(next) && !hasEnded(old)) || (occupiesNode(next) && !occupiesNode(old) && mayKeepRoom(next))
       const hasReturned = old?.kind === 'task' && isStarting(old) && !isStarting(next) && followsStop(view, next)
-      if (mayAddHistory || hasReturned || isReapable(next)) yield keyOf(next)
+      if (mayAddHistory || hasReturned || isReapable(next)) yield slotKeyText(next)
     } else if (next?.kind === 'cluster' && old?.kind === 'cluster' && historyOf(next) !== historyOf(old)) {
-      for (const task of view.list('task')) if (hasEnded(task)) yield keyOf(task)
+      for (const task of view.list('task')) if (hasEnded(task)) yield slotKeyText(task)
     }
   }
 

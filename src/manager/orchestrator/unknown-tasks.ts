@@ -13,7 +13,7 @@ import { currentRun } from '../tasks/job-runs.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob, isOfGlobalService, replicas } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
-import { hasEnded, isDown, isLive, isOlder, keepsUnknownTasks, type Slot, slotsOf } from '../tasks/slots.ts'
+import { hasEnded, isDown, isLive, isOlder, type Slot, slotsOf } from '../tasks/slots.ts'
 import { startsFirst } from '../tasks/update-run.ts'
 import type { ServicePlan } from './service-plan.ts'
 import { wasCutOff } from './was-cut-off.ts'
@@ -75,8 +75,7 @@ function verdictOnFinished(plan: ServicePlan, slot: Slot, task: Task): Verdict {
 
 /** @param back the task as it would be with its place */
 function verdictOf(plan: ServicePlan, view: StoreView, slot: Slot, task: Task, back: Task): Verdict {
-  if (plan.service.stopped || !keepsUnknownTasks(plan.node(task.nodeId)!) || isWorkOver(plan, slot, task))
-    return 'stops'
+  if (plan.service.stopped || isWorkOver(plan, slot, task)) return 'stops'
   const joiners = view
     .tasksOfNode(task.nodeId)
     .filter(

@@ -27,7 +27,7 @@ import type { ServicePlan } from './service-plan.ts'
 export function evaluateUpdate(plan: ServicePlan, tasks: readonly Task[]): 'go' | 'stop' {
   const { service } = plan
   const before = progressOf(service)
-  // A leader of an older version begins such a rollback. It would stop tasks for successors that never start.
+  // An earlier version may have stored such a rollback. It would stop tasks for successors that never start.
   const loss = service.updateStatus?.State === 'rollback_started' && plan.lossOf(service.spec)
   if (loss) {
     pause(plan, `rollback paused as its spec needs ${loss}`, before)

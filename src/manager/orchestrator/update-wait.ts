@@ -30,7 +30,7 @@ function standstill({ plan, slots, budget, blocker, successors }: Pass): Obstacl
   if (member && !slots.filter(isUpdate).every((slot) => budget.hasTurn(slot))) {
     const command = goOnCommand(plan.service, members.length + 1)
     const text = `${plan.slotName(member)} has data of its own and is down, so the other replicas keep running; \`${command}\` goes on without it`
-    return { kind: plan.namesMissingReplica ? 'replica' : 'node', text }
+    return { kind: 'replica', text }
   }
   if (blocker) return { kind: 'new-task', text: `the new task of ${plan.slotName(blocker)} is down` }
   return successors.count > 0 ? undefined : successors.lack

@@ -96,7 +96,7 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   const withinMs = limitOf(plan, obstacle)
   const isLate =
     since !== undefined && withinMs < Infinity && !plan.isBefore(endOfWatch(parseTime(since), withinMs, plan))
-  // The status message says "waits" only if a task has no node, and "holds" otherwise, because older clients give up when they read "waits".
+  // The status message says "waits" only if a task has no node, and "holds" otherwise, because clients of 0.9.0 give up when they read "waits".
   const message =
     lacksNode || obstacle.kind === 'replica' ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
   const until = obstacle.kind === 'port' ? formatTime((since ? parseTime(since) : nowMs) + withinMs) : undefined

@@ -58,7 +58,7 @@ function linkedTasks(view: StoreView, spare: Task): readonly Task[] {
   return view.list('task').filter(isLinked)
 }
 
-/** A node counts only the clients that come through the ingress network, and an older node counts none. */
+/** A node counts only the clients that come through the ingress network. */
 function mayHaveUnseenClients(view: StoreView, { serviceId, nodeId, attachments, endpoint }: Task): boolean {
   const hasHostPort = endpoint?.spec.Ports?.some(({ PublishMode }) => PublishMode === 'host')
   if (hasHostPort || attachments.some(({ isNodeLocal }) => isNodeLocal)) return true

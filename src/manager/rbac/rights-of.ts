@@ -1,6 +1,5 @@
 // Reads a caller's rights from the store. When in doubt, the caller has none.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Caller, Identity } from '../../api/rbac/caller.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, socketRights } from '../../api/rbac/socket-role.ts'
@@ -17,9 +16,6 @@ export function rightsOf(view: StoreView, { identity, as }: Pick<Caller, 'identi
   if (as === undefined) return own
   if (own.role !== 'admin')
     throw forbidden('as', `only an admin may try the rights of another user, and "${identity.name}" is none`)
-  if (!hasFeature(view.cluster(), 'rbac')) {
-    throw forbidden('as', 'there are no roles to try yet: upgrade swarmd on every manager first')
-  }
   const other = userNamed(view, as)
   if (!other) throw forbidden('as', `there is no user ${JSON.stringify(as)}: "swarmctl user ls" lists all`)
   return other.rights
@@ -51,15 +47,13 @@ function userRights(view: StoreView, { name, serial }: Extract<Identity, { kind:
   const again = `"swarmctl context export ${name}" on a manager makes a new one`
   const cluster = view.cluster()
   const user = userNamed(view, name)
-  // Advise `user create` only if the cluster supports roles. Without them, the command is unavailable and every revocation removes the
-  // user.
-  if (!user && hasFeature(cluster, 'rbac')) {
+  if (!user) {
     throw forbidden(
       'revoked',
       `the access of "${name}" was revoked, and there is no such user: an admin must run "swarmctl user create ${name} --role ROLE --stack STACK" first, then "swarmctl context export ${name}"`,
     )
   }
-  if (!cluster || !user?.certificate) throw forbidden('revoked', `the access of "${name}" was revoked: ${again}`)
+  if (!cluster || !user.certificate) throw forbidden('revoked', `the access of "${name}" was revoked: ${again}`)
   const { certificate } = user
   if (certificate.serial !== serial)
     throw forbidden('replaced', `the certificate of "${name}" was replaced by a newer one`)

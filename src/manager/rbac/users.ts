@@ -1,10 +1,9 @@
-// Stores users. Below feature level 9 they are labels of the cluster, and all are admins; from then on they are objects. The functions here
-// read and write both forms, so that no caller depends on whether the labels have been converted yet.
+// Stores users. A stored cluster may still have users as labels, all of them admins, until the leader has converted them. The functions
+// here do not depend on whether that has happened yet.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Cluster, Meta, User } from '../../api/objects.ts'
 import type { UserCertificate, UserRecord } from '../../api/rbac/records.ts'
-import { labelledUsers, withAccess, withoutAccess } from '../../api/rbac/remote-access.ts'
+import { labelledUsers, withoutAccess } from '../../api/rbac/remote-access.ts'
 import type { AccessState } from '../../api/rbac/user-json.ts'
 import type { Labels } from '../../api/spec.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
@@ -31,7 +30,7 @@ export function certificateState(cluster: Cluster, { root, until }: UserCertific
 }
 
 /**
- * Creates or replaces a user. Below feature level 9, storing a user without a certificate removes the user.
+ * Creates or replaces a user.
  * @param id the id for the user's object, if one has to be created
  */
 export function storeUser(
@@ -42,10 +41,6 @@ export function storeUser(
   wallMs: number,
 ): Transaction {
   const { name, rights, certificate } = user
-  if (!hasFeature(cluster, 'rbac')) {
-    const labels = certificate && withAccess(cluster.spec.Labels, name, certificate)
-    return labels ? [relabelled(cluster, labels)] : dropLabel(cluster, name)
-  }
   const stored = view.byName('user', name)
   if (!stored) return [{ kind: 'create', object: newUser(user, id, wallMs) }, ...dropLabel(cluster, name)]
   const object: User = { ...stored, rights, certificate }

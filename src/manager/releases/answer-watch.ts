@@ -110,8 +110,7 @@ export class AnswerWatch {
       } catch (error) {
         if (!(error instanceof CodedError)) throw error
         log.debug({ nodeId, reason: errorMessage(error) }, 'could not count the answers of a proxy')
-        // The node is too old, or its proxy writes no log.
-        if (error.code === 'STREAM_UNKNOWN' || error.code === 'NO_ACCESS_LOG') break
+        if (error.code === 'NO_ACCESS_LOG') break
       }
       await sleep(clock, POLL_MS, signal)
     }

@@ -148,9 +148,7 @@ function needsTask({ steps, scheme, host }: Route): boolean {
   )
 }
 
-/**
- * Whether the task is known not to listen on the port. False if its node is too old to report ports, or the task has too many to report.
- */
+/** Whether the task is known not to listen on the port. False if its ports are not reported, or it has too many to report. */
 function refuses({ status: { listeningPorts: ports } }: Task, port: number): boolean {
   return ports !== undefined && ports.length < LIMITS.listeningPorts && !ports.includes(port)
 }

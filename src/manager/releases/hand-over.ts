@@ -1,7 +1,6 @@
 // Lets the services of one release take ports, routes and addresses from each other. A service that takes something is written after the
 // one that gives it up. Services that take from each other in a circle, as in a swap, are written in one transaction.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { ingressPorts } from '../../api/object-facts.ts'
 import type { Release, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -30,7 +29,7 @@ export class HandOver {
     this.#view = view
     this.#specs = new Map(specs.map((spec) => [spec.Name ?? '', spec]))
     const services = [...this.#specs.keys()].flatMap((name) => view.byName('service', name) ?? [])
-    const obstacles = hasFeature(view.cluster(), 'handOver') ? obstaclesOf(view, services, specs) : []
+    const obstacles = obstaclesOf(view, services, specs)
     const taken = obstacles.filter(({ kind }) => kind === 'port' || kind === 'route' || kind === 'address')
     this.#byTaker = groupBy(taken, ({ neededBy }) => neededBy)
     this.#byGiver = groupBy(taken, ({ holder }) => holder)

@@ -18,8 +18,8 @@ export function releasedServices(view: StoreView, stack: string): ReadonlyMap<st
 }
 
 /**
- * The services that make up the stack's version. The service of a `compose run` is not among them. A release has a step for it only if an
- * older client creates it, or if a deployment prunes it.
+ * The services that make up the stack's version. The service of a `compose run` is not among them. A release has a step for it only if a
+ * deployment prunes it, or if an earlier version has stored the release.
  */
 export function lastingServices(view: StoreView, stack: string): ReadonlyMap<string, Service> {
   return withoutRuns(releasedServices(view, stack))

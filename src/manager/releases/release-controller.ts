@@ -1,7 +1,6 @@
 // Applies the newest release of each stack, records what was changed without one, and keeps the history short. The keys are names of
 // stacks.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Service, StoreObject } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
@@ -40,10 +39,6 @@ export class ReleaseController implements Controller {
   }
 
   *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
-    if (next?.kind === 'cluster') {
-      if (old?.kind !== 'cluster' || old.featureLevel !== next.featureLevel) yield* allStacks(view)
-      return
-    }
     if (old?.kind === 'repository') {
       const reads = [...holdingReads(old), ...holdingReads(view.get('repository', old.id))]
       yield* reads.flatMap(({ heldStacks }) => heldStacks).filter((stack) => this.#watches.has(stack))
@@ -76,7 +71,6 @@ export class ReleaseController implements Controller {
   }
 
   reconcile(view: StoreView, stack: string, context: ReconcileContext): Decision {
-    if (!hasFeature(view.cluster(), 'releases')) return NOTHING
     const parts = [
       () => this.#record(view, stack, context),
       () => removeLeftovers(view, stack),

@@ -2,7 +2,6 @@
 // serving. A service that holds something that another one needs, such as a port, is removed earlier: just before the other service needs
 // it.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
@@ -42,7 +41,7 @@ export function removalOrder(
   const { view, release, services } = observation
   const removals = steps.filter(({ action, state }) => action === 'remove' && state !== 'done')
   // An automatic rollback removes services first, because they were added by the failed release and serve no traffic.
-  if (removals.length === 0 || release.cause === 'take-back' || !hasFeature(view.cluster(), 'safeUpdates')) {
+  if (removals.length === 0 || release.cause === 'take-back') {
     const removes = removals.some(
       (step) => step.state === 'waiting' && !runningMigration(view, release, step, services.get(step.service)),
     )

@@ -1,7 +1,6 @@
 // Builds the transaction with which a step gives a service its spec, or removes it. The leader acts for the user who asked for the
 // release, so the step passes the same checks and rules as that user's own request would.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { ADMIN, type Rights } from '../../api/rbac/rights.ts'
 import type { ReleaseCause, ReleaseStep } from '../../api/releases/records.ts'
@@ -144,8 +143,7 @@ function keepingRun(current: Service, next: Service): Service {
 
 /** Makes a job or a one-shot migration idle, because a rollback must not run its old spec again. Other services are returned unchanged. */
 function withoutOldRun(view: StoreView, release: Release, service: Service): Service {
-  const isOneShot = hasFeature(view.cluster(), 'safeUpdates') && isMigrationIn(view, release, service.spec)
-  return service.jobStatus || isOneShot ? withoutRun(service) : service
+  return service.jobStatus || isMigrationIn(view, release, service.spec) ? withoutRun(service) : service
 }
 
 /** Returns `spec` with the service's current number of replicas, if a user has scaled the service after the release was requested. */

@@ -2,7 +2,6 @@
 // (decode.ts and defaults.ts), so they are copied.
 
 import { followsLostNode } from '../../api/convergence/older-texts.ts'
-import { LEVELS } from '../../api/feature-levels.ts'
 import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { pressureText } from '../../api/nodes/disk-pressure.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
@@ -161,7 +160,7 @@ function withError(task: Task): { readonly Err?: string } {
   return error === '' ? {} : { Err: error }
 }
 
-/** An older worker reports no health, so it then follows from the task's state. */
+/** A status that an earlier version has stored has no health, which then follows from the task's state. */
 function healthOf(task: Task): Pick<TaskJson['Status'], 'Health'> {
   const { state, health, isNotReady } = task.status
   if (state !== 'starting' && state !== 'running') return {}
@@ -333,12 +332,6 @@ function withMessage({ status, dataPath, description }: Node): { readonly Messag
   return message === '' ? {} : { Message: message }
 }
 
-/** The programs of 0.3.0 report 0.2.0, and differ from those only in their feature level. */
-function swarmdVersion({ description, olderLevel, manager }: Node): string | undefined {
-  const level = olderLevel ?? manager?.featureLevel
-  return description.SwarmdVersion === '0.2.0' && level === LEVELS.notifications ? '0.3.0' : description.SwarmdVersion
-}
-
 const encodeBareNode = encodedOnce((stored: Node) => {
   const { description, status, spec } = stored
   return {
@@ -357,7 +350,7 @@ const encodeBareNode = encodedOnce((stored: Node) => {
       TLSInfo: description.TLSInfo ?? {},
       ...(description.DiskPressure && { DiskPressure: description.DiskPressure }),
       ...(description.Firewall && { Firewall: description.Firewall }),
-      ...(description.SwarmdVersion && { SwarmdVersion: swarmdVersion(stored) }),
+      ...(description.SwarmdVersion && { SwarmdVersion: description.SwarmdVersion }),
     },
     Status: {
       State: status.state,

@@ -1,7 +1,6 @@
 // Answers the orchestrator's questions about a successor that cannot be prepared: whether its predecessor has to stop first, and whether
 // another node may accept a spec that one node has rejected.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { awaitsAddresses, occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
@@ -76,11 +75,10 @@ function predecessorsOf(view: StoreView, successor: Task): readonly Task[] {
 
 /**
  * Whether the scheduler would give the successor of this rejected task a node that has not rejected its spec yet. Each attempt adds one
- * rejecting node, so the answer turns false after at most `MAX_REJECTING_NODES` attempts. It is false below feature level 12, where tasks
- * do not remember these nodes.
+ * rejecting node, so the answer turns false after at most `MAX_REJECTING_NODES` attempts.
  */
 export function hasUntriedNode(view: StoreView, task: Task, { volumeFilter }: VolumePlacement): boolean {
-  if (!hasFeature(view.cluster(), 'safeUpdates') || isOfGlobalService(view, task)) return false
+  if (isOfGlobalService(view, task)) return false
   const tried = rejectionsOf(view, task).nodeIds
   if (tried.size >= MAX_REJECTING_NODES) return false
   const successor: Task = { ...task, nodeId: '', desiredState: 'ready' }

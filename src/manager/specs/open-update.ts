@@ -2,7 +2,6 @@
 // the spec before it the target of a rollback. During an incident, either effect would replace the tasks that still work with broken ones.
 
 import { serves } from '../../api/convergence/slot-task.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { isSameVersion } from '../../api/revisions/update-of.ts'
 import { externalHost } from '../../api/services/external-host.ts'
@@ -21,8 +20,7 @@ import { isUpToDate } from './up-to-date.ts'
  */
 export function keepingOpenUpdate(view: StoreView, current: Service, next: Service, wallMs: number): Service {
   const kept = isReadByRelease(view, current, next) ? next : keepingWayBack(view, current, next, wallMs)
-  if (!isScale(current, next) || !hasOldServing(view, current) || !hasFeature(view.cluster(), 'safeUpdates'))
-    return kept
+  if (!isScale(current, next) || !hasOldServing(view, current)) return kept
   const { updateStatus } = current
   if (updateStatus?.State === 'paused') return { ...kept, updateStatus }
   // Scaling down removes the task that the update waits for. Pause the update, or it would next replace a serving task.
@@ -46,7 +44,7 @@ export function lastOldTasksWarning(view: StoreView, current: Service, { spec }:
 /** Returns `next` with the previous spec of `current` and its login, if the update from that spec to the current one has not succeeded. */
 export function keepingWayBack(view: StoreView, current: Service, next: Service, wallMs: number): Service {
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = current
-  if (!previousSpec || !next.previousSpec || !hasFeature(view.cluster(), 'safeUpdates')) return next
+  if (!previousSpec || !next.previousSpec) return next
   const hasFailed = hasFailedEverywhere(view, current, wallMs) && !changesOnlySettings(current, next)
   if (!hasFailed && !isUnproven(view, current, wallMs)) return next
   // A rollback must not undo the scale.

@@ -1,7 +1,6 @@
 // Which bind mounts of a replica keep data on a node. Without the label `io.swarmctl.binds`, a replica stays with that data as long as it
 // can (placement/bind-home-filter.ts). With `stay`, the rules for volumes apply instead, and with `anywhere` no rule does.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { type BindSource, bindSources, EMPTY_FOLDER, overlaps } from '../../api/mounts/bind-sources.ts'
 import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
@@ -27,8 +26,7 @@ export function taskFollowsBindData(view: StoreView, { standsFor, serviceName, s
 }
 
 export function hasDefaultBindRules(view: StoreView, labels: Labels | undefined): boolean {
-  const cluster = view.cluster()
-  return labelledToStay(true, {}, labels, cluster?.spec.Labels) === undefined && hasFeature(cluster, 'bindData')
+  return labelledToStay(true, {}, labels, view.cluster()?.spec.Labels) === undefined
 }
 
 export function writtenPaths(slot: SlotSpec): readonly string[] {

@@ -143,7 +143,7 @@ export function folderMark({ id, description }: Node, directory: string): string
   return `${id}/${description.LargeFolders?.[directory] ?? ''}`
 }
 
-/** Even a new database is too large for a digest, unless it `mayBeSmall`. An older worker does not tell a large folder from one that has just changed. */
+/** Even a new database is too large for a digest, unless it `mayBeSmall`. A stored description may lack `LargeFolders`. */
 export function mayHaveDatabase(
   { description: { LargeFolders, BindContents } }: Node,
   { directory, mayBeSmall }: Pick<Source, 'directory' | 'mayBeSmall'>,
@@ -255,7 +255,7 @@ function claimedSource(view: StoreView, slot: SlotSpec): Source | undefined {
   return { path, directory, place: { mount, path: posix.relative(path, directory) }, mayBeSmall: false }
 }
 
-/** A network file system with files counts, because the node with the data may serve it. An older worker does not look into it. */
+/** A network file system with files counts, because the node with the data may serve it. A stored description may lack `LargeFolders`. */
 function sharesFolder({ home, path, directory, record }: DatabaseFolder, node: Node): boolean {
   const { BindSources, LargeFolders } = node.description
   if (BindSources?.[directory] === 'network') return !LargeFolders || directory in LargeFolders

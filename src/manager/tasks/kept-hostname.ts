@@ -2,7 +2,6 @@
 // (volumes/claims/hostname-keeper.ts). Pure.
 
 import { createHash } from 'node:crypto'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { imageVolumeMount } from '../../api/mounts/image-volumes.ts'
 import type { Service, Task } from '../../api/objects.ts'
@@ -49,7 +48,7 @@ export function replicaHostname(view: StoreView, service: Service, slot: number)
 /** Whether the service is a project's, and never runs two tasks in one slot. */
 function hasLastingReplicas(view: StoreView, service: Service): boolean {
   const { spec, schedule } = service
-  if (!asksForKeptHostname(spec.Labels) || !hasFeature(view.cluster(), 'keptHostNames')) return false
+  if (!asksForKeptHostname(spec.Labels)) return false
   const mayStartFirst = [spec.UpdateConfig, spec.RollbackConfig].some((config) => config?.Order === 'start-first')
   return serviceKind(spec) === 'replicated' && !schedule && !(mayStartFirst && allowsTwoWriters(view, service))
 }

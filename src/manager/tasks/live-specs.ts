@@ -2,7 +2,6 @@
 // tasks: names, ports, virtual addresses and routes. The write that replaces a spec records it, so that no moment is without it. Only the
 // allocator drops a record, because after a rollback the same write must return the record's ports and addresses to the service.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { LIMITS } from '../../api/limits.ts'
 import { PUBLISH_LABEL_PREFIX } from '../../api/networks/publish-addresses.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
@@ -23,7 +22,7 @@ const CLIENT_LABELS: readonly string[] = [HTTP_LABEL, 'traefik.', PUBLISH_LABEL_
 
 /** Returns `next` with the specs that its tasks still need. A change that replaces no task takes effect for all tasks at once. */
 export function withLiveSpecs(view: StoreView, current: Service, next: Service): Service {
-  if (current.spec === next.spec || isJob(current.spec) || !hasFeature(view.cluster(), 'liveSpecs')) return next
+  if (current.spec === next.spec || isJob(current.spec)) return next
   const [before, after] = [clientPart(current.spec), clientPart(next.spec)]
   if (specsEqual(before, after)) return next
   const { liveSpecs = [] } = current

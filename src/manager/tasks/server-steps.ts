@@ -5,7 +5,6 @@ import { posix } from 'node:path'
 import { endsWithExit } from '../../api/convergence/exit-meaning.ts'
 import type { DataPlace } from '../../api/database/place.ts'
 import { databaseRole } from '../../api/database/role.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import { stepContainer } from '../../api/hooks/step-container.ts'
 import { overlaps } from '../../api/mounts/bind-sources.ts'
@@ -79,7 +78,6 @@ export function mountsOnData(step: SlotSpec, server: SlotSpec, { mount, path }: 
 /** @param deployed the specs of the step's release. Its servers get theirs only after the step, but await it already. */
 function awaitingServers(view: StoreView, step: Step, deployed: readonly ServiceSpec[]): readonly Service[] {
   const { form, spec, container } = step
-  if (!hasFeature(view.cluster(), 'serverSteps')) return []
   if (form === 'one-shot' && (isJob(spec) || !endsWithExit(spec.TaskTemplate))) return []
   // The label of a service describes its own program, and not that of its `pre_start` steps.
   if (!databaseRole(container, form === 'one-shot' ? spec.Labels : undefined)) return []

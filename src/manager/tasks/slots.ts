@@ -3,7 +3,6 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited } from '../../api/convergence/slot-task.ts'
-import { LEVELS } from '../../api/feature-levels.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { compareTaskStates, isTerminal } from '../../api/spec.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -75,11 +74,6 @@ export function isReadyAndActive({ status, spec }: Node): boolean {
 
 export function isDown(node: Node | undefined): boolean {
   return !node || node.status.state === 'down'
-}
-
-/** Whether the node's worker keeps the container of an unknown task, and reports on it. */
-export function keepsUnknownTasks({ olderLevel = Infinity }: Node): boolean {
-  return olderLevel >= LEVELS.unknownTasks
 }
 
 /** Groups tasks into slots: by node for a global service (`byNode`), otherwise by slot number. */

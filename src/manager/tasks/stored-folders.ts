@@ -1,6 +1,5 @@
 // Relates the folders that backups include to the services that write to them.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { bindSources, isWithin } from '../../api/mounts/bind-sources.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../api/mounts/data-mounts.ts'
 import { isFolder, isStoredMount, pathOfFolder } from '../../api/mounts/stored-folders.ts'
@@ -52,10 +51,7 @@ export function isForeignFolder(node: Node | undefined, name: string): boolean {
 
 /** Why the node cannot store or restore this; empty if it can, and for a volume. */
 export function folderObstacle(node: Node | undefined, name: string): string {
-  if (!isFolder(name)) return ''
-  if (node?.olderLevel !== undefined && !hasFeature({ featureLevel: node.olderLevel }, 'bindBackups'))
-    return 'its swarmd is too old for backups of bind mounts: upgrade it'
-  return isForeignFolder(node, name) ? `its ${name} is no folder on a disk of its own` : ''
+  return isFolder(name) && isForeignFolder(node, name) ? `its ${name} is no folder on a disk of its own` : ''
 }
 
 /** Whether the task must not run while the folder is replaced: it would keep the former one, or write through a parent. */

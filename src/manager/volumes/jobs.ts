@@ -1,7 +1,6 @@
 // Executes the steps that send commands to nodes (copy, move, rename, restore), and stores their results. A volume's record may change
 // during such a job, so each result is checked against the current records before it is stored.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import { successorImage } from '../../api/images/next-image.ts'
 import type { Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
@@ -59,7 +58,7 @@ export async function runJob(job: VolumeJob, context: JobContext): Promise<void>
 
 async function copy(transfer: Transfer, generation: number, context: JobContext): Promise<void> {
   const { group, view, commands, surveyor, signal } = context
-  // A node may have returned with an older disk. An older swarmd does not refuse to send it, and raises its state with each attempt.
+  // A node may have returned with an older disk.
   await surveyor.catchUp(group[0].nodeId, signal)
   if (group.some(({ id }) => view.get('volume', id)?.presence === 'missing')) return
   for (const volume of group) {
@@ -113,7 +112,6 @@ async function advanceMove(
 
 /** Pulls the images on the target while the tasks still run, so that a missing image ends the move before it stops them. */
 async function fetchImages(toNodeId: string, { group, view, commands, signal }: JobContext): Promise<void> {
-  if ((view.get('node', toNodeId)?.olderLevel ?? LEVELS.safeUpdates) < LEVELS.safeUpdates) return
   const following = tasksMounting(view, group[0].nodeId, namesOf(group)).filter(
     (task) => hasClients(task) && !isOfGlobalService(view, task),
   )

@@ -128,15 +128,14 @@ export class Trail {
   }
 
   #audit({ view, proposer }: Pick<ManagerState, 'view' | 'proposer'>): Proposer {
-    const { clock, recorder } = this.#options
+    const { clock } = this.#options
     return auditedProposer(proposer, {
       request: this.#named(),
       view,
       clock,
-      applied: (record, isStored) => {
+      applied: () => {
         this.#hasRecord = true
         this.#objects = undefined
-        if (!isStored) recorder.addToFile(record)
       },
     })
   }

@@ -5,7 +5,6 @@
 import type { PasswordChangeJson, PasswordJson, PasswordRequest } from '../../../api/backups/json.ts'
 import { parseAccess } from '../../../api/backups/repository-access.ts'
 import { isStateKeys } from '../../../api/backups/state-keys.ts'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError, errorCode } from '../../../lib/errors.ts'
 import { changeRepository, refuseRehearsal, requireRepository } from '../../backups/repository.ts'
@@ -34,13 +33,12 @@ export async function changePassword(
   const next = parseAccess({ ...access, password: NewPassword })
   if (!isStateKeys(Keys)) throw refusal("the keys for the cluster's state are missing or invalid")
   if (old.password === next.password) throw refusal('the new password is the same as the old one')
-  requireLevel(view.cluster(), LEVELS.checkedBackups, 'a change of the password')
   refuseRehearsal(repository)
   // The user's passwords open the cluster's state, so no worker may see them.
   const manager = resticNodes(view).find(({ role }) => role === 'manager')
   if (!manager) throw noRestic(view, 'manager')
   const node = new BackupCommands(commands, manager.id, signal)
-  const keyOf = async (given: typeof old): Promise<string | undefined> => {
+  const keyIdOf = async (given: typeof old): Promise<string | undefined> => {
     const opened = await node.open({ access: given, namesKey: true }).catch((error: unknown) => {
       if (errorCode(error) !== 'REPOSITORY_PASSWORD') throw error
     })
@@ -49,9 +47,9 @@ export async function changePassword(
     return opened?.passwordKeyId
   }
   // restic itself, or an interrupted request, may have added the new key or removed the old one.
-  const oldKeyId = await keyOf(old)
+  const oldKeyId = await keyIdOf(old)
   const keyId =
-    (await keyOf(next)) ??
+    (await keyIdOf(next)) ??
     (await node.open({ access: parseAccess(access), addedPassword: next.password, isForUser: true })).keyId ??
     ''
   const known = [keyId, oldKeyId, ...(repository.keys.replacedKeyIds ?? [])]

@@ -4,7 +4,6 @@ import { otherClustersText } from '../../../api/backups/other-clusters.ts'
 import type { RestoreJson, RestoreRequest, RestoreStopJson } from '../../../api/backups/restore-json.ts'
 import type { Snapshot } from '../../../api/backups/snapshot-tags.ts'
 import { unreadableDamage, unreadableText } from '../../../api/backups/unreadable-text.ts'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -70,8 +69,6 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
   const { clock, objectId, rights = ADMIN } = context
   const view = wholeView(context.view)
   const asked = wantedBy(request, clock.wallMs())
-  if (request.Cluster || request.Only)
-    requireLevel(view.cluster(), LEVELS.bindBackups, `a restore with ${request.Only ? '--only' : '--cluster'}`)
   if (request.Cluster && rights.role !== 'admin')
     throw new CodedError('FORBIDDEN', "only an admin may restore another cluster's snapshots")
   const repository = requireRepository(view)

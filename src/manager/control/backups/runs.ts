@@ -2,7 +2,6 @@
 
 import type { RunJson, RunsJson, RunVolumeJson } from '../../../api/backups/json.ts'
 import { type BackupRun, type Repair, STEP_NAMES } from '../../../api/backups/records.ts'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { unrecorded } from '../../backups/left-out.ts'
@@ -18,7 +17,6 @@ import type { ControlContext } from '../context.ts'
  */
 export async function requestRun(context: ControlContext, repair?: Repair): Promise<string> {
   refuseRehearsal(requireRepository(context.view))
-  if (repair) requireLevel(context.view.cluster(), LEVELS.checkedBackups, 'a repair of the repository')
   let id = context.objectId
   await changeRepository(context, ({ requestedRunId }) => {
     id = requestedRunId ?? context.objectId

@@ -10,7 +10,6 @@ import {
   shownAddress,
 } from '../../../api/backups/repository-access.ts'
 import { isStateKeys } from '../../../api/backups/state-keys.ts'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Repository } from '../../../api/objects.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
@@ -43,7 +42,6 @@ export async function setRepository(
   const { isReadOnly: _, ...given } = parseAccess(request.Access)
   if (!isStateKeys(request.Keys)) throw refusal("the keys for the cluster's state are missing or invalid")
   const { recipient, sealedIdentity } = request.Keys
-  requireLevel(view.cluster(), LEVELS.backups, 'a repository for backups')
   refuseRehearsal(repositoryOf(view))
   const { access, isNew, passwordKeyId } = await open(context, given)
   const keys = { recipient, sealedIdentity, ...(passwordKeyId && { passwordKeyIds: [passwordKeyId] }) }

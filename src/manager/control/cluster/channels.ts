@@ -1,6 +1,5 @@
 // Creates, mutes, tests and removes notification channels.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Channel } from '../../../api/objects.ts'
 import { type ChannelSpecJson, settingsFromJson } from '../../../api/responses/channel-json.ts'
@@ -25,7 +24,6 @@ export async function createChannel(context: ControlContext, spec: ChannelSpecJs
     if (view.get('channel', id)) return undefined
     const cluster = requireCluster(view)
     const settings = settingsFromJson(spec, cluster.id)
-    requireLevel(cluster, LEVELS.notifications, 'a notification channel')
     if (view.byName('channel', settings.name))
       throw new CodedError('CONFLICT', `channel ${settings.name} already exists`)
     if (view.count('channel') >= LIMITS.channels)

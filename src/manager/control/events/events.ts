@@ -49,7 +49,7 @@ export function clusterEvent(view: StoreView, event: StoreEvent, nowMs: number):
     type: object.kind,
     action: event.kind,
     id: event.id,
-    attributes: { ...changes(event.old, event.new), name: nameOf(object), ...userOf(event) },
+    attributes: { ...changes(event.old, event.new), name: actorName(object), ...userOf(event) },
     wallMs: Number.isNaN(stored) ? nowMs : stored,
   }
 }
@@ -122,12 +122,12 @@ export function leadershipEvent(node: Node, isLeader: boolean, nowMs: number): C
     type: 'node',
     action: 'update',
     id: node.id,
-    attributes: { 'leader.new': String(isLeader), 'leader.old': String(!isLeader), name: nameOf(node) },
+    attributes: { 'leader.new': String(isLeader), 'leader.old': String(!isLeader), name: actorName(node) },
     wallMs: nowMs,
   }
 }
 
-function nameOf(object: StoreObject): string {
+function actorName(object: StoreObject): string {
   if (object.kind === 'node') return object.spec.Name || (object.description.Hostname ?? '')
   if (object.kind === 'certificate') return object.id.replace(/^host:/, '')
   return 'spec' in object && 'Name' in object.spec ? (object.spec.Name ?? '') : ''

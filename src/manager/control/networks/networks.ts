@@ -1,6 +1,5 @@
 // Cluster networks: create, remove if unused, list. The allocator chooses subnets and VXLAN ids.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { isNodeLocal } from '../../../api/networks/node-local-network.ts'
 import type { Network } from '../../../api/objects.ts'
 import { labelWarnings } from '../../../api/settings/warnings.ts'
@@ -18,7 +17,6 @@ import { checkUnused } from '../../specs/in-use.ts'
 import { objectsOf, specsOfReleases } from '../../specs/release-needs.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, type Transaction } from '../../store/types.ts'
-import { requireCluster } from '../cluster/cluster.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { equalsOne, type Filters, hasLabels } from '../filters.ts'
 
@@ -61,10 +59,10 @@ export async function createNetwork(context: ControlContext, spec: NetworkSpec):
   return network.id
 }
 
-/** Validates a node-local network, with libnetwork's error texts. @throws {CodedError} FORBIDDEN, INVALID_ARGUMENT, FAILED_PRECONDITION */
-function validateNodeLocal(view: StoreView, spec: NetworkSpec): void {
+/** Validates a node-local network, with libnetwork's error texts. @throws {CodedError} FORBIDDEN, INVALID_ARGUMENT */
+function validateNodeLocal(spec: NetworkSpec): void {
   const forbidden = (message: string) => new CodedError('FORBIDDEN', message)
-  const { Name: driver = '', Options: options = {} } = spec.DriverConfiguration ?? {}
+  const { Options: options = {} } = spec.DriverConfiguration ?? {}
   if (spec.Ingress) throw forbidden('Ingress network can only be global scope network')
   validateNetworkSpec({ ...spec, DriverConfiguration: {} })
   if (spec.EnableIPv4 === false) throw refusal('IPv4 cannot be disabled in a Swarm scoped network')
@@ -74,7 +72,6 @@ function validateNodeLocal(view: StoreView, spec: NetworkSpec): void {
     if (isConfigured) throw forbidden(`user-specified configurations ${reason}`)
     if (Object.keys(options).length > 0) throw forbidden(`network driver options ${reason}`)
   }
-  requireLevel(requireCluster(view), LEVELS.nodeLocalNetworks, `a network of scope swarm with the driver ${driver}`)
 }
 
 function hasIpam({ IPAMOptions: { Driver: driver, Configs: configs = [] } = {} }: NetworkSpec): boolean {

@@ -1,6 +1,5 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { olderOutcome } from '../../../api/http/older-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
@@ -125,11 +124,10 @@ function lostProxies(view: StoreView): readonly string[] {
 
 /** The end of a sentence that says where proxies lack the newer kinds of route steps; undefined if every proxy supports them. */
 function olderProxies(view: StoreView): string | undefined {
-  if (!hasFeature(view.cluster(), 'routeSteps')) return 'until swarmd is upgraded on every manager'
   const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
     report && !report.HasAllSteps ? [Hostname] : [],
   )
-  return names.length > 0 ? `on ${names.slice(0, MAX_LINES).join(', ')}: upgrade swarmd or Caddy there` : undefined
+  return names.length > 0 ? `on ${names.slice(0, MAX_LINES).join(', ')}: upgrade Caddy there` : undefined
 }
 
 function loadProblems(view: StoreView, verbosity: Verbosity): readonly string[] {

@@ -1,6 +1,5 @@
 // Runs, stops, pauses and resumes jobs. None of these changes a spec.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service } from '../../../api/objects.ts'
 import { projectCommand } from '../../../api/projects/project-command.ts'
@@ -83,7 +82,6 @@ async function changeJob(
   input: string,
   change: (job: Service, view: StoreView) => Service,
 ): Promise<Service> {
-  requireLevel(context.view.cluster(), LEVELS.schedules, 'this command', 'FEATURE_LEVEL')
   let object = findJob(context.view, input)
   await proposeCurrent(context, (view) => {
     const job = findJob(view, object.id)

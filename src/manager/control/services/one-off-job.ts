@@ -1,7 +1,6 @@
 // Builds the job of a one-off command. Like the job of a `pre_start` step, it acts as one replica of the service, but gets no traffic.
 
 import { posix } from 'node:path'
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { oneOffName, type StandsFor } from '../../../api/hooks/step-job.ts'
 import type { OneOffRequest } from '../../../api/jobs/one-off.ts'
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
@@ -53,8 +52,7 @@ export function oneOffJob(
     added.length > 0
       ? nodeOfMounts(view, slotOf(mounting, standsFor.slot), addedSources, request.NodeID)
       : nodeOfLocalData(view, fresh, standsFor)
-  const HasHostname =
-    request.HasHostname === true && hasFeature(view.cluster(), 'runMounts') && !hostnameHidesServer(view, service)
+  const HasHostname = request.HasHostname === true && !hostnameHidesServer(view, service)
   const wanted: ServiceSpec = {
     ...STAND_IN_MODE,
     Labels: standInLabels(service.spec, ALSO_KEPT),

@@ -1,6 +1,5 @@
 // Creates the job of a one-off command, renews its lease and reports its state. The client removes the job like any other service.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { ONE_OFF_LEASE_MS, type OneOff, type OneOffJson, type OneOffRequest } from '../../../api/jobs/one-off.ts'
 import type { Service, Task } from '../../../api/objects.ts'
@@ -26,9 +25,7 @@ import { oneOffJob } from './one-off-job.ts'
 /** @returns the id of the job */
 export async function createOneOff(context: ControlContext, input: string, request: OneOffRequest): Promise<string> {
   const { clock, objectId: id, rights = ADMIN } = context
-  requireLevel(context.view.cluster(), LEVELS.oneOffs, 'swarmctl run')
-  if (request.Mounts?.length) requireLevel(context.view.cluster(), LEVELS.runMounts, 'a mount of a one-off command')
-  else if (request.NodeID) throw refusal('NodeID needs Mounts')
+  if (request.NodeID && !request.Mounts?.length) throw refusal('NodeID needs Mounts')
   if (!request.Cmd?.length && !request.HasDefaultCmd) throw refusal('Cmd is required')
   await proposeCurrent(context, (view) => {
     if (view.get('service', id)) return undefined

@@ -1,6 +1,5 @@
 // Creates, updates, rolls back, removes and lists services.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { hasCredentials } from '../../../api/images/registry-login.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
@@ -213,7 +212,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
     ...plainVolumesAfterRollback(wholeView(view), writer.rights, current),
   }
   const isOld = isMigration(wholeView(view), { ...next, specVersion: current.specVersion })
-  if (!isOld || !hasFeature(view.cluster(), 'safeUpdates') || awaitsFirstRun(wholeView(view), current)) return next
+  if (!isOld || awaitsFirstRun(wholeView(view), current)) return next
   return withoutRun({ ...next, jobStatus: next.jobStatus && current.jobStatus })
 }
 

@@ -1,7 +1,6 @@
 // Stops and starts services for `compose stop`, `kill` and `start`. Neither changes the spec, so neither makes a release.
 
 import { serves } from '../../../api/convergence/slot-task.ts'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import type { Service, ServiceStop } from '../../../api/objects.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
@@ -26,7 +25,6 @@ const REASON = 'the service was stopped'
  * @param graceMs replaces the grace period of the tasks. With 0, tasks that are stopping already are killed too.
  */
 export async function stopService(context: ControlContext, input: string, graceMs?: number): Promise<void> {
-  requireLevel(context.view.cluster(), LEVELS.stoppedServices, 'stopping a service')
   await proposeCurrent(context, (view) => {
     const current = stoppable(view, input)
     if (servingHost(view, current)) return undefined
@@ -43,7 +41,6 @@ export async function stopService(context: ControlContext, input: string, graceM
 
 /** Does nothing to a service that is not stopped. */
 export async function startService(context: ControlContext, input: string): Promise<void> {
-  requireLevel(context.view.cluster(), LEVELS.stoppedServices, 'starting a stopped service')
   await proposeCurrent(context, (view) => {
     const current = stoppable(view, input)
     return current.stopped ? [updateTo(withoutStop(current, context.clock.wallMs()))] : undefined

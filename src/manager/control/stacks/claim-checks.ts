@@ -1,6 +1,5 @@
 // Checks the ports, routes and addresses of a deployment against the state that it wants, so that its services can take them from each other.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { ownPorts } from '../../../api/object-facts.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -30,7 +29,7 @@ interface Deployed {
 export function checkClaims(view: StoreView, stack: string, wanted: Deployed): void {
   const services = wantedServices(view, stack, wanted)
   const specs = wanted.Services.map(({ Spec }) => Spec)
-  const isAtOnce = handsOver(view, stack, wanted)
+  const isAtOnce = isRelease(view, stack, wanted)
   // If two services conflict, the later one is refused.
   for (const spec of isAtOnce ? specs.toReversed() : specs) {
     const name = spec.Name ?? ''
@@ -52,18 +51,14 @@ export function wantedServices(view: StoreView, stack: string, wanted: Deployed)
   const names = new Set(wanted.Services.map(({ Spec }) => Spec.Name))
   const pruned = wanted.Prune ? view.servicesOfStack(stack).filter(({ spec }) => !names.has(spec.Name)) : []
   const services = new AssumedServices(withoutClaimsOf(view, pruned))
-  if (handsOver(view, stack, wanted)) for (const { Spec } of wanted.Services) services.assume(planned(view, Spec))
+  if (isRelease(view, stack, wanted)) for (const { Spec } of wanted.Services) services.assume(planned(view, Spec))
   return services
 }
 
-/** Whether the deployment is a release, which a leader of this level applies. Otherwise the services are written one by one, in their order. */
+/** Whether the deployment is a release. Otherwise the services are written one by one, in their order. */
 export function isRelease(view: StoreView, stack: string, { Services }: Deployed): boolean {
   const names = new Set([...releasedServices(view, stack).keys(), ...Services.map(({ Spec }) => Spec.Name)])
-  return stack !== ANY_STACK && hasFeature(view.cluster(), 'releases') && names.size <= LIMITS.releaseServices
-}
-
-function handsOver(view: StoreView, stack: string, wanted: Deployed): boolean {
-  return hasFeature(view.cluster(), 'handOver') && isRelease(view, stack, wanted)
+  return stack !== ANY_STACK && names.size <= LIMITS.releaseServices
 }
 
 function planned(view: StoreView, spec: ServiceSpec): Service {
@@ -73,7 +68,7 @@ function planned(view: StoreView, spec: ServiceSpec): Service {
 
 /** The ports that the spec adds. In a conflict, the service that already has the port must not be the one that is refused. */
 function newPorts(spec: ServiceSpec, current: Service | undefined): readonly PortConfig[] {
-  const keyOf = (port: PortConfig): string => `${portKeyOf(port)} ${port.PublishMode === 'host'}`
-  const held = new Set(current ? ownPorts(current).map(keyOf) : [])
-  return (spec.EndpointSpec?.Ports ?? []).filter((port) => !held.has(keyOf(port)))
+  const portAndMode = (port: PortConfig): string => `${portKeyOf(port)} ${port.PublishMode === 'host'}`
+  const held = new Set(current ? ownPorts(current).map(portAndMode) : [])
+  return (spec.EndpointSpec?.Ports ?? []).filter((port) => !held.has(portAndMode(port)))
 }

@@ -2,7 +2,6 @@
 // deployment changes nothing. The objects are then written through the caller's proposer, like the caller's own requests.
 
 import { createHash } from 'node:crypto'
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
@@ -47,8 +46,6 @@ export async function deployWithObjects(
   request: DeployRequest,
 ): Promise<Deployment> {
   const writes = writesOf(request)
-  if (writes.length > 0 || request.CleanUp || request.Restore)
-    requireLevel(context.view.cluster(), LEVELS.releaseObjects, 'a release with its objects')
   if (request.Restore && (request.Prune || request.RollbackOnFailure))
     throw invalidArgument('a restore only creates what is missing: it neither prunes nor rolls back')
   const isRepeated = context.view.get('release', context.objectId) !== undefined

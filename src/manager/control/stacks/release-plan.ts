@@ -1,6 +1,5 @@
 // Extends a stack's plan with what the release does besides changing specs, and drops removals that would prevent a rollback.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { type PreStartStep, releaseSteps } from '../../../api/hooks/pre-start.ts'
 import type { Release, Service } from '../../../api/objects.ts'
 import { deployedNames, renamings } from '../../../api/projects/stored-names.ts'
@@ -71,9 +70,7 @@ export function withRelease(view: StoreView, rights: Rights, wanted: WantedStack
     }
   }
   const newest = view.releasesOf(stack).at(-1)
-  const ordered = hasFeature(view.cluster(), 'safeUpdates')
-    ? inRemovalOrder(view, Actions, [...specs.values()])
-    : Actions
+  const ordered = inRemovalOrder(view, Actions, [...specs.values()])
   const names = currentNames(view, stack)?.filter(({ service }) => services.has(service))
   const Renamings = renamings(names, deployedNames(names, wanted.Services))
   return {

@@ -80,7 +80,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     standsFor: external.get(object.id),
   })
   const replaced = new Set<string>()
-  // An older leader would refuse the label of external objects.
+  // A leader of 0.9.0 would refuse the label of external objects.
   const { External: _names, ...unmarked } = wanted
   const plan = planStack(stack, hasFeature(view.cluster(), 'payloadMarks') ? wanted : unmarked, {
     networks: view

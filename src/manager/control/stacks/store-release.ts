@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { userName } from '../../../api/cluster/audit.ts'
-import { hasFeature, LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Release } from '../../../api/objects.ts'
 import { projectCommand } from '../../../api/projects/project-command.ts'
@@ -63,7 +63,6 @@ export async function deployRelease(
   request: DeployRequest,
 ): Promise<StoredRelease> {
   const { view, clock, rights = ADMIN } = context
-  requireLevel(view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
   const repeated = view.get('release', context.objectId)
   if (repeated) return { outcome: 'new', release: repeated, warnings: new Map() }
   const stopGraceMs = graceMsOf(request.StopSeconds?.toString() ?? '')
@@ -86,7 +85,6 @@ export async function deployRelease(
     ])
     return { spec, registryAuth: next?.registryAuth ?? sent }
   })
-  const naming = hasFeature(view.cluster(), 'containerNames') ? request.Services : []
   const stored = await store(context, caller, stack, (now): Intent => {
     const newest = now.releasesOf(stack).at(-1)
     const { outcome, steps } = deployOutcome(now, stack, specs, request)
@@ -97,7 +95,7 @@ export async function deployRelease(
     const before = currentNames(now, stack)
     // A service from a backup takes no name from one that exists.
     const unchanged = request.Restore ? lastingServices(now, stack).keys() : []
-    const containerNames = restoredNames(deployedNames(before, naming), before, unchanged)
+    const containerNames = restoredNames(deployedNames(before, request.Services), before, unchanged)
     const optional = [...stepped].filter((name) => request.Optional?.includes(name))
     const ofCompose = {
       ...(stopGraceMs !== undefined && { stopGraceMs }),
@@ -107,7 +105,7 @@ export async function deployRelease(
     const options = { ...optionsOf(request), ...cleanUpOf(now, stack, request.CleanUp), containerNames, ...ofCompose }
     return { cause: request.Restore ? 'restore' : 'deploy', asker, steps, contents: [...named, ...others], ...options }
   })
-  if (stored.outcome === 'unchanged') await renameContainers(context, stack, naming)
+  if (stored.outcome === 'unchanged') await renameContainers(context, stack, request.Services)
   if (stored.outcome !== 'busy') {
     await renewLogins(context, stack, named)
     await adoptZeroReplicas(context, specs)
@@ -125,7 +123,6 @@ export async function rollBackRelease(
   checkOnNodes?: (target: Release) => Promise<void>,
 ): Promise<StoredRelease> {
   const { view, rights = ADMIN } = context
-  requireLevel(view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
   if (view.servicesOfStack(stack).length === 0)
     throw new CodedError('NO_SUCH_OBJECT', `nothing found in stack: ${stack}`)
   const isRepeated = view.get('release', context.objectId) !== undefined

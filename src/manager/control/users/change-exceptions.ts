@@ -91,7 +91,6 @@ function exceptionsIn(view: StoreView, stack: string): Required<Exceptions> {
 }
 
 function requested(view: StoreView, stack: string, given: Exceptions): Required<Exceptions> {
-  requireLevel(view.cluster(), LEVELS.rbac, 'an exception for a stack')
   const problem = stacksProblem([stack])
   if (problem) throw refusal(problem)
   if (EXCEPTION_KINDS.every((kind) => !given[kind]?.length))

@@ -1,6 +1,5 @@
 // Creates, changes and removes users.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { Caller } from '../../../api/rbac/caller.ts'
 import { nameProblem } from '../../../api/rbac/remote-access.ts'
@@ -31,7 +30,6 @@ export async function createUser(context: ControlContext, spec: UserSpecJson): P
     // An earlier attempt was applied, but its response was lost.
     if (view.get('user', context.objectId)) return undefined
     const cluster = requireCluster(view)
-    requireLevel(cluster, LEVELS.rbac, 'creating a user')
     if (userNamed(view, name)) throw new CodedError('CONFLICT', `user ${name} already exists`)
     requireRoomForUser(view)
     return storeUser(view, cluster, { name, rights }, context.objectId, context.clock.wallMs())
@@ -49,7 +47,6 @@ export async function updateUser(
   const rights = rightsFromJson(spec)
   await proposeCurrent(context, (view) => {
     const cluster = requireCluster(view)
-    requireLevel(cluster, LEVELS.rbac, 'changing a user')
     const user = requireUser(view, name)
     if (user.meta.version !== version) throw outOfSequence()
     if (user.rights.role === 'admin' && rights.stacks?.length === 0) {

@@ -1,6 +1,5 @@
 // Notes on the record of a volume or folder that `up` has started a project without it, for the hint in `status`.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { LeftDataJson } from '../../../api/projects/left-data.ts'
@@ -16,9 +15,8 @@ const MAX_PATH_LENGTH = 1_024
 /** Each preview of a project may pass over the same volume. */
 const MAX_NOTES = 10
 
-/** A folder gets a record if it has none. @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT, NO_SUCH_OBJECT */
+/** A folder gets a record if it has none. @throws {CodedError} INVALID_ARGUMENT, NO_SUCH_OBJECT */
 export async function noteLeftData(context: ControlContext, request: Partial<LeftDataJson>): Promise<void> {
-  requireLevel(context.view.cluster(), LEVELS.leftData, 'a note of left data', 'FEATURE_LEVEL')
   const { Name = '', Node = '', Volume: volume = '', Path: path = '', IsFile: isFile = false } = request
   if (!isVolumeName(volume)) throw invalidArgument('Volume must be the name of a volume')
   if ([Name, Node, path].some((text) => text === '' || text.length > MAX_PATH_LENGTH))

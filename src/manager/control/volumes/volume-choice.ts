@@ -2,7 +2,6 @@
 // survives a restore of the cluster. The leader reads it from the node's next report, and updates the slots' claims
 // (volumes/survey/line-step.ts).
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { keptName } from '../../../api/volumes/commands.ts'
 import type { VolumeUseJson } from '../../../api/volumes/json.ts'
@@ -29,7 +28,6 @@ interface Choice {
 /** Makes this volume, and the other volumes of its slot, the valid data for their names. Nothing is deleted. */
 export async function useVolume(context: MaintenanceContext, input: string): Promise<VolumeUseJson> {
   const { view, commands, surveyor, clock, signal } = context
-  requireLevel(view.cluster()!, LEVELS.lineages, 'volume use')
   const [meant] = matchingVolumes(view, input)
   // Have all nodes list their volumes first, because a choice supersedes only the data that the cluster knows about.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)
@@ -141,7 +139,7 @@ function obstacleTo(view: StoreView, volume: Volume, name: string, losers: reado
   if (view.get('node', nodeId)?.status.state !== 'ready') return `node ${node} does not answer`
   if (storage !== 'plain') return 'it is not a volume of the driver local without options'
   if (presence === 'expected' || (presence === 'missing' && !isReplaced)) return `node ${node} does not have it`
-  if (!volume.lineage && !isReplaced) return `the swarmd of node ${node} is too old for this`
+  if (!volume.lineage && !isReplaced) return `node ${node} has not reported its lineage yet`
   const all = [volume, ...losers]
   const restoring = all.find(({ restore }) => restore)
   if (restoring) return beingRestored(restoring)

@@ -1,12 +1,9 @@
 // Lets an import or a fill record which node has a slot's data, before the slot has a task and possibly before the node has joined.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeClaimJson } from '../../../api/volumes/json.ts'
-import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
-import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { newVolume, updated } from '../../volumes/claims/binding.ts'
@@ -19,17 +16,12 @@ const SERVICE_NAME = /^[\w.-]{1,63}$/
 
 /**
  * Claims the volume `Name` on `Node` for each of the slots, except for slots that already claim a volume of this name.
- * @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT
+ * @throws {CodedError} INVALID_ARGUMENT
  */
 export async function claimVolume(
   context: ControlContext,
   { Name = '', Node = '', Slots = [] }: VolumeClaimJson,
 ): Promise<void> {
-  const cluster = context.view.cluster()
-  requireLevel(cluster, LEVELS.lineages, 'a claim', 'FEATURE_LEVEL')
-  // On an upgraded cluster without VOLUMES_LABEL, the scheduler ignores claims. Refuse, or the importer would think the data is safe.
-  if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
-    throw new CodedError('FEATURE_LEVEL', `claims need the label ${VOLUMES_LABEL}=stay on an upgraded cluster`)
   const isPath = isFolder(Name) && Name.length <= MAX_PATH_LENGTH
   if (!isPath && !isVolumeName(Name)) throw invalidArgument('Name must be the name of a volume, or an absolute path')
   if (!HOSTNAME.test(Node)) throw invalidArgument('Node must be a host name')

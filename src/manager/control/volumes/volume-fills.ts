@@ -1,6 +1,5 @@
 // Answers where the new volumes of a deployment are to be filled. Changes nothing but the records, which it refreshes first.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
@@ -23,7 +22,6 @@ export async function planVolumeFills(
   askForContents: (paths: readonly string[]) => Promise<readonly PathContentsJson[]>,
 ): Promise<readonly VolumeFillJson[]> {
   const { view, clock, rights = ADMIN } = context
-  requireLevel(view.cluster(), LEVELS.projectFiles, 'filling a volume')
   if (Names.length > LIMITS.filledVolumes || Services.length > LIMITS.releaseServices)
     throw invalidArgument(
       `a deployment fills ${LIMITS.filledVolumes} volumes of ${LIMITS.releaseServices} services at most`,

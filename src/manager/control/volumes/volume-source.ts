@@ -1,6 +1,5 @@
 // Stores what `up` has seen of the data that a volume was filled from, so that a later `up` can tell which side has changed.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { invalidArgument } from '../../../api/validation/refusal.ts'
 import type { VolumeSourceRequest } from '../../../api/volumes/json.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
@@ -11,9 +10,8 @@ import { findVolume } from './volumes.ts'
 
 const MAX_TEXT = 4_096
 
-/** @throws {CodedError} FEATURE_LEVEL, INVALID_ARGUMENT, NO_SUCH_OBJECT */
+/** @throws {CodedError} INVALID_ARGUMENT, NO_SUCH_OBJECT */
 export async function rememberSource(context: ControlContext, id: string, request: VolumeSourceRequest): Promise<void> {
-  requireLevel(context.view.cluster(), LEVELS.projectHabits, "a volume's source", 'FEATURE_LEVEL')
   const { Path = '', FolderID = '', Digest = '', Files = 0, SeenAt = '', IsFill = false } = request
   if ([Path, FolderID, Digest, SeenAt].some((text) => text.length > MAX_TEXT))
     throw invalidArgument(`each text of a volume's source has ${MAX_TEXT} characters at most`)

@@ -1,6 +1,5 @@
 // Requests about volumes that need only the store: finding and showing volumes, and asking for moves and copies.
 
-import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
@@ -48,11 +47,6 @@ import { isRestoring, type Restoring } from '../../volumes/restores/restores.ts'
 import type { ControlContext } from '../context.ts'
 
 const NAMED_NODES = 3
-
-/** @throws {CodedError} FEATURE_LEVEL */
-export function requireVolumeRecords(view: StoreView): void {
-  requireLevel(view.cluster(), LEVELS.volumes, 'a request about volumes', 'FEATURE_LEVEL')
-}
 
 /** @param input an id, a name, or `node/name` */
 export function matchingVolumes(view: StoreView, input: string): readonly Volume[] {

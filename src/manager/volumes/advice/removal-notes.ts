@@ -70,9 +70,9 @@ function copyText(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: Volu
 function newerLines(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: VolumeCopy): readonly string[] {
   const ways = group.flatMap((volume) => newerWays(view, { ...volume, nodeId }, takenAt).slice(0, 1))
   // One restore takes all snapshots of a moment, and one choice takes all of the task's volumes on a node.
-  const keyOf = (way: NewerWay): string => (way.kind === 'backup' ? way.at : way.volume.nodeId)
+  const timeOrNode = (way: NewerWay): string => (way.kind === 'backup' ? way.at : way.volume.nodeId)
   return ways
-    .filter((way) => way === ways.find((other) => keyOf(other) === keyOf(way)))
+    .filter((way) => way === ways.find((other) => timeOrNode(other) === timeOrNode(way)))
     .map((way) => {
       const { data, verb, condition } = newerWayWords(view, way, nodeId)
       return `  The ${data} is newer. Once the copy has taken over, \`${way.command}\` ${verb}s it${condition}, and sets aside what was written to the copy.`

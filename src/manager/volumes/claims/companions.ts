@@ -9,7 +9,6 @@ import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isGlobal, isJob } from '../../tasks/service-settings.ts'
 import { isLive } from '../../tasks/slots.ts'
-import { hasVolumeRecords } from '../records/volume-users.ts'
 
 /**
  * The other slots that belong on the node of this one. Only a service's first replica shares a volume with another service, unless the
@@ -58,9 +57,9 @@ function podMatesOf(view: StoreView, slot: SlotSpec, planned: ReadonlyMap<string
 /** The slot's mounts that tie it to a node. It reads the slot's own labels, because its service may not exist yet. */
 export function sharedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
   const cluster = view.cluster()
-  return (hasVolumeRecords(view) ? dataMounts(slot) : []).filter(
+  return dataMounts(slot).filter(
     ({ isBind, labels }) =>
-      !isBind && (labelledToStay(false, labels, slot.serviceLabels, cluster?.spec.Labels) ?? cluster?.volumesStay),
+      !isBind && (labelledToStay(false, labels, slot.serviceLabels, cluster?.spec.Labels) ?? true),
   )
 }
 

@@ -16,12 +16,11 @@ export class HostnameKeeper implements Controller {
     for (const service of view.list('service')) yield keysOf(service)[0]
   }
 
-  affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
+  affected({ new: next }: StoreEvent, view: StoreView): Iterable<string> {
     if (next?.kind === 'service') return keysOf(next)
     if (next?.kind === 'task') return keysOf(view.get('service', next.serviceId))
     if (next?.kind === 'volume') return next.slots.flatMap(({ service }) => keysOf(view.byName('service', service)))
-    const hasNewLevel = next?.kind === 'cluster' && old?.kind === 'cluster' && old.featureLevel !== next.featureLevel
-    return hasNewLevel ? view.list('service').flatMap(keysOf) : []
+    return []
   }
 
   /** A service that keeps no names for now leaves them in its claims, because a rollback may need them. */

@@ -1,7 +1,6 @@
 // Decides which tasks get the mounts for their image's `VOLUME`s afterwards. A task can start before its service lists them
 // (api/mounts/image-volumes.ts), and a drain would then leave their data behind. Pure.
 
-import { LEVELS } from '../../../api/feature-levels.ts'
 import { isImageVolume, withImageVolumes } from '../../../api/mounts/image-volumes.ts'
 import type { Task } from '../../../api/objects.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
@@ -12,8 +11,6 @@ import { hasEnded } from '../../tasks/slots.ts'
 
 /** The node's tasks that lack such mounts in their records, with these mounts. */
 export function withKnownImageVolumes(view: StoreView, nodeId: string): readonly Task[] {
-  // An older worker has given its tasks anonymous volumes.
-  if ((view.get('node', nodeId)?.olderLevel ?? LEVELS.projectHabits) < LEVELS.projectHabits) return []
   return view.tasksOfNode(nodeId).flatMap((task) => {
     const { ContainerSpec: own } = task.spec
     if (!own || hasEnded(task) || settingValue(SERVICE.imageVolumes, task.serviceLabels) !== 'keep') return []

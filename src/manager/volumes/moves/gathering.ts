@@ -1,6 +1,5 @@
 // A task whose volumes are on different nodes can run nowhere. This decides which of them move to the node of the others, or why none can.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
@@ -68,7 +67,7 @@ function waitingFor(view: StoreView, volume: Volume): readonly Task[] {
  * Empty if a node has them all, and while one of them is moving, lost or in doubt: the task then waits for that first.
  */
 function optionsFor(view: StoreView, task: Task): readonly Option[] {
-  const choices = hasFeature(view.cluster(), 'gathering') ? neededVolumes(view, task) : []
+  const choices = neededVolumes(view, task)
   const nodeIds = [...new Set(choices.flat().map(({ nodeId }) => nodeId))]
   const lackedBy = (nodeId: string): readonly Choice[] =>
     choices.filter((choice) => !choice.some((volume) => volume.nodeId === nodeId))

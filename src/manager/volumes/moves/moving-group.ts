@@ -29,7 +29,7 @@ export function movingGroup(view: StoreView, group: VolumeGroup): MovingGroup {
     const needed = neededVolumes(view, task).flat()
     // A companion whose data is elsewhere has no need to follow.
     if (needed.length > 0 && !needed.some(isHere)) return
-    tasks.set(keyOf(task), task)
+    tasks.set(serviceAndSlot(task), task)
     for (const volume of needed.filter(isHere)) for (const one of groupOf(view, volume)) volumes.add(one)
   }
   const services = new Set<string>()
@@ -63,7 +63,7 @@ export function suitsAll(
   // After an election, a node's state is unknown until it has connected.
   const status = node.status.state === 'unknown' ? ({ ...node.status, state: 'ready' } as const) : node.status
   const info = nodeInfoOf({ ...withFolders(node, restored), status }, view)
-  const distinct = [...new Map(tasks.map((task) => [keyOf(task), task])).values()]
+  const distinct = [...new Map(tasks.map((task) => [serviceAndSlot(task), task])).values()]
   return admitsAll(tasks[0], distinct)(info) && hasRoomForAll(view, distinct.filter(isLive))(info)
 }
 
@@ -84,6 +84,6 @@ function isChosen(choice: readonly Volume[], task: Task, volume: Volume): boolea
   return choice.includes(volume) && !choice.some((other) => other !== volume && other.nodeId === task.nodeId)
 }
 
-function keyOf({ serviceId, slot }: Task): string {
+function serviceAndSlot({ serviceId, slot }: Task): string {
   return `${serviceId}/${slot}`
 }

@@ -51,7 +51,7 @@ export function refusalText(refusal: TargetRefusal | undefined): string {
 export function nodeObstacle(node: Node | undefined): string {
   if (!node) return 'it was removed from the cluster'
   if (isDown(node)) return 'it is down'
-  return node.description.VolumeProblem ?? 'its swarmd is too old to copy volumes'
+  return node.description.VolumeProblem ?? 'it has not reported on its volumes yet'
 }
 
 /**

@@ -4,9 +4,9 @@ import type { Tunnel } from '../../../api/messages/tunnel.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { Progress, SourceVolume } from '../../../api/volumes/commands.ts'
 import type { TransferJson } from '../../../api/volumes/json.ts'
-import { isOlder, isReverted, type Lineage, MAX_HOLDERS, parseLineage } from '../../../api/volumes/lineage.ts'
+import { isReverted, type Lineage, MAX_HOLDERS, parseLineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
-import { CodedError, errorCode } from '../../../lib/errors.ts'
+import { errorCode } from '../../../lib/errors.ts'
 import { type Clock, formatTime } from '../../../lib/time/clock.ts'
 import type { Links, Way } from '../../links/links.ts'
 import type { NodeCommands, OpenCommand } from '../../links/node-commands.ts'
@@ -142,11 +142,7 @@ export class Transfer {
       signal,
       async (sender) => {
         const changes = await sender.expect('changes')
-        const lineage = parseLineage(changes.lineage)
-        // An older swarmd sends whatever it has. The copy's state is one more than the state that it found.
-        if (lineage && source.reached && isOlder({ ...lineage, state: lineage.state - 1 }, source.reached))
-          throw new CodedError('VOLUME_MISSING', `the volume ${source.name} has older data than the cluster knows`)
-        this.#lineages.set(volume.id, lineage)
+        this.#lineages.set(volume.id, parseLineage(changes.lineage))
         receiver.tunnel.sendNote(changes)
         if (way.link === undefined) relay(sender.tunnel, receiver.tunnel)
         const received = receiver.expect('done', show)

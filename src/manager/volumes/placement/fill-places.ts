@@ -1,7 +1,6 @@
 // Decides on which node each new volume of a stack is filled from a data folder. The tasks follow their data, so the node must suit every
 // service that mounts the volume, and all volumes of those services must be on it. Pure.
 
-import { LEVELS } from '../../../api/feature-levels.ts'
 import { bindSources } from '../../../api/mounts/bind-sources.ts'
 import { type DataMount, dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Node, Service, Task } from '../../../api/objects.ts'
@@ -77,16 +76,13 @@ function mountOf({ mounts }: User, name: string): DataMount | undefined {
 
 /** Refuses a fill if a task could start on an empty volume elsewhere, or if a node may have the volume already. */
 function requireFollowers(view: StoreView, users: readonly User[], name: string): void {
-  const cluster = view.cluster()
   const [silent] = unheardNodes(view)
   if (silent) throw refusal(name, unheardText(view, silent.id, name))
-  if (!cluster?.volumesStay && cluster?.spec.Labels?.[VOLUMES_LABEL] === undefined)
-    throw refusal(name, `tasks of this cluster do not follow their volumes: give it the label ${VOLUMES_LABEL}=stay`)
   for (const user of users) {
     const { spec } = user.service
     if (isGlobal(spec))
       throw refusal(name, `the global service ${spec.Name} has a volume on each node: mount the folder as files`)
-    if (labelledToStay(false, mountOf(user, name)!.labels, spec.Labels, cluster.spec.Labels) === false)
+    if (labelledToStay(false, mountOf(user, name)!.labels, spec.Labels, view.cluster()?.spec.Labels) === false)
       throw refusal(name, `${spec.Name} does not follow its volumes: give it the label ${VOLUMES_LABEL}=stay`)
   }
 }
@@ -137,7 +133,6 @@ function chooseNode(
 }
 
 function obstacle(view: StoreView, group: readonly User[], node: Node): string {
-  if (node.olderLevel !== undefined && node.olderLevel < LEVELS.projectFiles) return 'its swarmd is too old'
   if (nodeObstacle(node)) return nodeObstacle(node)
   const info = nodeInfoOf(node, view)
   const engine = node.description.Engine?.EngineVersion ?? ''

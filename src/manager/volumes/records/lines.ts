@@ -1,7 +1,6 @@
 // Compares volumes of one name by their lineages: which of them is the valid one, and which have diverged. A move keeps the volume's
 // record, so two records describe related data only after a restore, after a machine has joined again, or after a user's choice.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { contains, isSpareOf, type Lineage, replaces } from '../../../api/volumes/lineage.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
@@ -18,17 +17,13 @@ export interface Relative {
   readonly validity: Validity
 }
 
-export function hasLineages(view: StoreView): boolean {
-  return hasFeature(view.cluster(), 'lineages')
-}
-
 /**
  * The other volumes that may be the valid version of this volume's data. Each `validity` is the status of this volume relative to the
  * other.
  */
 export function relativesOf(view: StoreView, volume: Volume): readonly Relative[] {
   const own = lineageOf(volume)
-  if (!own || isKept(volume) || !hasLineages(view) || needsItsSnapshot(view, volume)) return []
+  if (!own || isKept(volume) || needsItsSnapshot(view, volume)) return []
   const { Name } = volume.spec
   const relatives = view.volumesNamed(Name).flatMap((other): readonly Relative[] => {
     const theirs = other.id === volume.id ? undefined : lineageOf(other)

@@ -1,6 +1,5 @@
 // Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { bindSources } from '../../../api/mounts/bind-sources.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
@@ -35,16 +34,12 @@ export function recordedStacks({ spec, slots, guest }: Volume): readonly string[
   return [spec.Labels[STACK_LABEL], ...slots.map(({ stack }) => stack), guest?.stack].flatMap((stack) => stack ?? [])
 }
 
-export function hasVolumeRecords(view: StoreView): boolean {
-  return hasFeature(view.cluster(), 'volumes')
-}
-
 /**
  * The mounts for which the cluster keeps volume records. A bind mount has one only if a label says `stay` or has it backed up, which ties
  * tasks to its data. A named volume always has one, so that `stay` takes effect as soon as it is set.
  */
 export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
-  if (!slot.spec.ContainerSpec?.Mounts?.length || !hasVolumeRecords(view)) return []
+  if (!slot.spec.ContainerSpec?.Mounts?.length) return []
   return dataMounts(slot).filter((mount) => !mount.isBind || stays(view, slot.serviceId, mount))
 }
 
@@ -59,8 +54,7 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
   // Whatever its labels say, a service starts on the data that was restored for it.
   if (volume?.restore || (volume?.restored && volume.usedAt <= volume.restored.at)) return true
   return (
-    labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ??
-    (!mount.isBind && cluster?.volumesStay === true)
+    labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ?? !mount.isBind
   )
 }
 

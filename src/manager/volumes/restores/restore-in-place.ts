@@ -4,7 +4,6 @@
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import { writerOf } from '../../../api/backups/recovery.ts'
-import { hasFeature } from '../../../api/feature-levels.ts'
 import type { RequiredVolume } from '../../../api/volumes/record.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
@@ -25,7 +24,7 @@ interface InPlaceContext {
 export function replaceable(view: StoreView, volume: Restoring): RequiredVolume | undefined {
   const { nodeId, restore, presence } = volume
   const repository = view.get('repository', REPOSITORY_ID)
-  const canStore = repository && !repository.recovery?.isRehearsal && hasFeature(view.cluster(), 'backupsInPlace')
+  const canStore = repository && !repository.recovery?.isRehearsal
   return canStore && nodeId === restore.toNodeId && presence === 'present' ? dataOf(volume) : undefined
 }
 

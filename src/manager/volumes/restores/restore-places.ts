@@ -28,8 +28,10 @@ export type RestorePlace =
 
 /** Why the node cannot download snapshots; empty if it can. */
 export function downloadObstacle(view: StoreView, nodeId: string): string {
-  const problem = view.get('node', nodeId)?.description.ResticProblem
-  return receiverObstacle(view, nodeId) || (problem ?? 'its swarmd is too old for backups')
+  return (
+    receiverObstacle(view, nodeId) ||
+    (view.get('node', nodeId)?.description.ResticProblem ?? 'it has not reported on restic yet')
+  )
 }
 
 /** Whether the volume has a restore that no node has taken yet. */

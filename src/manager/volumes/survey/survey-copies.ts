@@ -106,7 +106,7 @@ export function asListed(
   nodeId: string,
   copy: FoundCopy,
 ): VolumeCopy {
-  // An older swarmd does not report when it took a copy. Use the time of the latest earlier copy that the record lists, on any node.
+  // A copy that an earlier version has stored may have no time. Use the time of the latest earlier copy that the record lists, on any node.
   const earlier = copies.filter((one) => one.nodeId === nodeId || one.generation < copy.generation)
   const takenAt =
     copy.takenAt ||

@@ -15,7 +15,6 @@ import { isLive, mayRun } from '../../tasks/slots.ts'
 import { newVolume, presentGuest, removed, updated } from '../claims/binding.ts'
 import { historyOf, isUnheard } from '../records/history.ts'
 import { needsItsSnapshot, recoveredOver } from '../records/leftovers.ts'
-import { hasLineages } from '../records/lines.ts'
 import {
   claimOf,
   hasLastingSlot,
@@ -166,9 +165,8 @@ class SurveyPass {
         updated(volume, { copies: copy ? [copy, ...others] : others, ...place, ...(lineage && { lineage }) }),
       )
     }
-    if (!hasLineages(view)) return []
     for (const copy of orphans) {
-      if (this.#isUnsettled(nameOf(copy), true)) {
+      if (this.#isUnsettled(copiedVolumeName(copy), true)) {
         // The copy may be the slot's only remaining data, so the node does not count as reported until the copy has a record.
         this.isOutdated ||= isUnheard(view, nodeId)
         continue
@@ -389,7 +387,7 @@ function wasMounted(view: StoreView, nodeId: string, name: string): boolean {
 function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: ReconcileContext): Volume {
   const { lineage } = copy
   const volume = newVolume(random.id(), {
-    spec: { Name: nameOf(copy), Labels: {} },
+    spec: { Name: copiedVolumeName(copy), Labels: {} },
     nodeId: lostNode(lineage?.branch ?? copy.id),
     awaits: 'copies',
     storage: 'plain',
@@ -406,6 +404,6 @@ function lostNode(id: string): string {
   return `lost-${id.slice(0, 8)}`
 }
 
-function nameOf({ lineage, id }: FoundCopy): string {
+function copiedVolumeName({ lineage, id }: FoundCopy): string {
   return lineage?.name ?? `copy-${id}`
 }

@@ -25,7 +25,7 @@ import { bindVolumes } from '../claims/binding.ts'
 import { imageChanges } from '../claims/claimed-images.ts'
 import { withKnownImageVolumes } from '../claims/image-volume-tasks.ts'
 import { historyOf, isUnheard } from '../records/history.ts'
-import { hasVolumeRecords, isImported, trackedMounts } from '../records/volume-users.ts'
+import { isImported, trackedMounts } from '../records/volume-users.ts'
 import { parseInventory } from './inventory.ts'
 import { type Survey, surveyNode, unboundTasks } from './survey.ts'
 
@@ -155,7 +155,6 @@ export class Surveyor {
   }
 
   #askDue(scope: Scope): void {
-    if (!hasVolumeRecords(this.#options.view)) return
     for (const nodeId of this.#due) {
       if (this.#asking.size >= AT_ONCE) return
       if (this.#asking.has(nodeId)) continue

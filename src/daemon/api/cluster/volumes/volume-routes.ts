@@ -24,7 +24,6 @@ import {
   findVolume,
   moveVolume,
   recoverVolume,
-  requireVolumeRecords,
   stopMove,
   volumeRenderer,
 } from '../../../../manager/control/volumes/volumes.ts'
@@ -70,7 +69,6 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
     handle: (call: Call, context: MaintenanceContext) => Promise<void>,
   ): Route =>
     leaderRoute(method, path, { ...options, object: 'volume' }, async (call, state) => {
-      requireVolumeRecords(state.view)
       const context = maintenanceOf(server, state, call)
       // Only admins may refresh, because that makes every node's engine measure its volumes.
       if (flagParameter(call, 'refresh') && call.rights.role === 'admin') await surveyAll(context, SIZE_AGE_MS)
