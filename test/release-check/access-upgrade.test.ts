@@ -20,7 +20,7 @@ t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
 const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
 t.teardown(() => rmSync(folder, { recursive: true }))
-const older = await releasedBuild(t, process.env.FROM ?? '57b85b2')
+const older = await releasedBuild(process.env.FROM ?? '57b85b2')
 const oldSwarmctl = [process.execPath, join(older, 'swarmctl.mjs')]
 const newSwarmctl = [process.execPath, swarmctlProgram]
 const swarmd = { ...TLS, program: join(older, 'swarmd.mjs') }

@@ -20,7 +20,7 @@ const name = 'e2ecauses'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
+const older = join(await releasedBuild(process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
 const lab = await Lab.up({ name, dir, managers: 2, workers: 0 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await Promise.all([n1, n2].map((host) => host.restartSwarmd({ program: older })))

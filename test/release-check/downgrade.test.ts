@@ -45,7 +45,7 @@ for (const { commit, version, managers } of CASES) {
     t.teardown(() => Lab.down({ name, dir }))
     const [hosts, programs] = await Promise.all([
       Lab.up({ name, dir, managers, workers: 3 - managers }),
-      releasedBuild(t, commit),
+      releasedBuild(commit),
     ])
     const [n1, n2, n3] = hosts.hosts as [LabHost, LabHost, LabHost]
     const current = readState(dir)?.hosts[0]?.swarmd ?? {}

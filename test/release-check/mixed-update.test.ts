@@ -18,7 +18,7 @@ t.setTimeout(1_800_000)
 const lab = await bareLab(t)
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const current = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
-const released = async (commit: string) => ({ ...current, program: join(await releasedBuild(t, commit), 'swarmd.mjs') })
+const released = async (commit: string) => ({ ...current, program: join(await releasedBuild(commit), 'swarmd.mjs') })
 const [older, last] = [await released('6ee9a00'), await released('6c5a123')]
 for (const host of lab.hosts) await host.restartSwarmd(older)
 const cluster = await Cluster.form(lab, 'swarmd', (host) => (host === n1 ? 'manager' : 'worker'))

@@ -20,7 +20,7 @@ const releases = (process.env.ENGINES ?? 'machine,sid').split(',')
 const engines = Object.fromEntries(
   releases.flatMap((one, at) => (one === 'machine' ? [] : [[`n${at + 1}`, one] as const])),
 )
-const swarmd = { program: join(await releasedBuild(t, RELEASED), 'swarmd.mjs') }
+const swarmd = { program: join(await releasedBuild(RELEASED), 'swarmd.mjs') }
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, liveRestore: true, swarmd })
 const cluster = await Cluster.form(lab)
 const n1 = cluster.manager()

@@ -32,7 +32,7 @@ const lab = await Lab.up({ name, dir, managers: 3, workers: 0 })
 const { hosts } = lab
 const [n1] = hosts as [LabHost]
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-const released = { ...current, program: join(await releasedBuild(t, '57b85b2'), 'swarmd.mjs') }
+const released = { ...current, program: join(await releasedBuild('57b85b2'), 'swarmd.mjs') }
 for (const host of hosts) await host.restartSwarmd(released)
 const cluster = await Cluster.form(lab)
 

@@ -24,7 +24,7 @@ const name = 'e2eoldnodes'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = { program: join(await releasedBuild(t, process.env.FROM ?? '57b85b2'), 'swarmd.mjs') }
+const older = { program: join(await releasedBuild(process.env.FROM ?? '57b85b2'), 'swarmd.mjs') }
 const lab = await Lab.up({ name, dir, managers: 1, workers: 2, images: 'https' })
 await lab.loadImages()
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]

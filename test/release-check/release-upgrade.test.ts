@@ -19,7 +19,7 @@ const bare = await bareLab(t)
 t.setTimeout(LIMIT_MS)
 const [n1, n2, n3] = bare.hosts as [LabHost, LabHost, LabHost]
 const current = readState(bare.dir)?.hosts[0]?.swarmd ?? {}
-const programs = await releasedBuild(t, '57b85b2')
+const programs = await releasedBuild('57b85b2')
 const OLD = { program: join(programs, 'swarmctl.mjs') }
 t.teardown(async () => {
   for (const host of bare.hosts) await host.restartSwarmd(current)

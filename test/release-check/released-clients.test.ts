@@ -328,7 +328,7 @@ async function restoreAndLeave(client: Client, test: Test): Promise<void> {
 
 for (const commit of RELEASES) {
   t.test(`the swarmctl of ${commit} keeps working`, { timeout: 1_200_000 }, async (t) => {
-    const client = new Client(t, await releasedBuild(t, commit), n1)
+    const client = new Client(t, await releasedBuild(commit), n1)
     await client.readHelp()
     t.ok(client.untried.size > 50, `its help lists ${client.untried.size} commands`)
     for (const part of [

@@ -22,7 +22,7 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 2, workers: 0 })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-const programs = await releasedBuild(t, '57b85b2')
+const programs = await releasedBuild('57b85b2')
 const released = { ...current, program: join(programs, 'swarmd.mjs') }
 const [passphrase, backup] = [join(n1.paths.dir, 'passphrase'), join(n1.paths.dir, 'swarm.age')]
 const stateOf = (host: LabHost): string => join(host.paths.swarmdData, 'swarm')

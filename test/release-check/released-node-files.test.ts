@@ -22,7 +22,7 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 2, workers: 0, images: false })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-const released = { ...current, program: join(await releasedBuild(t, '6ee9a00'), 'swarmd.mjs') }
+const released = { ...current, program: join(await releasedBuild('6ee9a00'), 'swarmd.mjs') }
 const pathOf = (file: string): string => join(n2.paths.swarmdData, 'swarm', file)
 const textOf = (file: string): string => readFileSync(pathOf(file), 'utf8')
 const checksums = (): readonly string[] => FILES.map((file) => checked(textOf(file)).kind)

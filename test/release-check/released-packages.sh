@@ -1,26 +1,19 @@
 #!/bin/bash
-# Copies the packages of a released commit for this machine's architecture into FOLDER. They are made with that commit's own scripts and a
-# lower version, which takes half a minute, so .build keeps them.
+# Copies the packages of a released commit for this machine's architecture into FOLDER. They are made with that commit's own scripts, which
+# takes half a minute, so they stay beside its programs.
 #   released-packages.sh COMMIT FOLDER
 set -euo pipefail
-recipe=$(sha256sum <"$0" | cut -c-12)
 cd "$(dirname "$0")/../.."
+release=$(test/support/released-build.sh "$1")
 mkdir -p .build/tools/node "$2"
-kept=$PWD/.build/released-$1-$recipe
-exec 9>"$kept.lock"
+exec 9>"$release/packages.lock"
 flock 9
 
-if [ ! -d "$kept" ]; then
-  work=$(mktemp -d "$PWD/.build/older-XXXXXX") # below the project, whose node_modules the sources import
-  trap 'rm -rf "$work"' EXIT
-  git archive "$1" | tar -x -C "$work"
-  mkdir -p "$work/.build"
-  ln -s "$PWD/.build/tools" "$work/.build/tools"
-  ln -s tools/node "$work/.build/node" # where older commits keep it
-  cd "$work"
-  sed -i -E 's/^(  "version": "[^"]+)"/\1~released"/' package.json
-  node scripts/bundle.mjs
-  scripts/package.sh "$(dpkg --print-architecture)" >/dev/null
-  mv dist/packages "$kept"
+if [ ! -d "$release/packages" ]; then
+  mkdir -p "$release/.build"
+  ln -sfn ../../.. "$release/.build/tools"
+  ln -sfn tools/node "$release/.build/node" # where older commits keep it
+  "$release/scripts/package.sh" "$(dpkg --print-architecture)" >/dev/null
+  mv "$release/dist/packages" "$release/packages"
 fi
-cp "$kept"/* "$2"
+cp "$release/packages"/* "$2"

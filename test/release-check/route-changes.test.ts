@@ -24,7 +24,7 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: 'https' })
 const node = lab.host('n1')
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-await node.restartSwarmd({ ...current, program: join(await releasedBuild(t, FROM), 'swarmd.mjs') })
+await node.restartSwarmd({ ...current, program: join(await releasedBuild(FROM), 'swarmd.mjs') })
 const web = new Web(await Cluster.form(lab))
 await web.set(`image=${PROXY_IMAGE}`)
 await web.create('shop', '--label=io.swarmctl.http=shop.test')

@@ -47,7 +47,7 @@ async function restartIfIngressIsLeft(): Promise<void> {
 
 for (const commit of RELEASES) {
   t.test(`an update goes on slot by slot from ${commit} to this build and back`, { timeout: 900_000 }, async (t) => {
-    const released = { ...current, program: join(await releasedBuild(t, commit), 'swarmd.mjs') }
+    const released = { ...current, program: join(await releasedBuild(commit), 'swarmd.mjs') }
     t.teardown(async () => {
       await n1.restartSwarmd(current)
       await leaveAll(lab)

@@ -1,14 +1,15 @@
-// Builds the programs of a released commit, for tests of upgrades and mixed clusters.
+// Builds the programs of a released commit, for tests of upgrades and of stored data.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 
-export const LAST_RELEASE = 'ce13072'
+/** The only release whose nodes and clients work beside those of this build. */
+export const LAST_RELEASE = 'c6368a69d'
 /** The commits of all releases, the newest first. */
 export const RELEASES = [
   LAST_RELEASE,
+  'ce13072',
   '730416e',
   'f0481de',
   'bf112e0',
@@ -18,13 +19,10 @@ export const RELEASES = [
   '0fdf19c',
 ] as const
 
-/** Returns the folder with `swarmd.mjs` and `swarmctl.mjs`. It is removed after the test. */
-export async function releasedBuild(test: { teardown(handler: () => void): void }, commit: string): Promise<string> {
-  mkdirSync(join(projectRoot, '.build'), { recursive: true })
-  // below the project, whose node_modules the sources import
-  const folder = mkdtempSync(join(projectRoot, '.build/older-'))
-  test.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  const build = 'git archive "$2" | tar -x -C "$1"; cd "$1"; node scripts/bundle.mjs'
-  await must(['bash', '-euo', 'pipefail', '-c', build, 'bash', folder, commit], { cwd: projectRoot })
-  return join(folder, 'dist')
+const BUILD_MS = 15 * 60_000
+
+/** Returns the folder with `swarmd.mjs` and `swarmctl.mjs`. All tests share it, so none may change it. */
+export async function releasedBuild(commit: string): Promise<string> {
+  const folder = await must([join(projectRoot, 'test/support/released-build.sh'), commit], { timeoutMs: BUILD_MS })
+  return join(folder.trim(), 'dist')
 }
