@@ -491,7 +491,6 @@ t.test('small writes wait for the entry before them, but full entries do not', a
   const proposer = new StoreProposer({
     propose: (data) =>
       new Promise((resolve) => commits.push(() => resolve(machine.apply({ index: store.index + 1, data })))),
-    cluster: () => store.cluster(),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })
@@ -517,7 +516,6 @@ t.test('waiting writes share an entry, and each gets its own result', async (t) 
       entries.push(data)
       return machine.apply({ index: store.index + 1, data })
     },
-    cluster: () => store.cluster(),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })
@@ -550,7 +548,6 @@ function proposing() {
       await new Promise(setImmediate)
       return machine.apply({ index: store.index + 1, data })
     },
-    cluster: () => store.cluster(),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })
@@ -611,7 +608,7 @@ t.test('writes that fill an entry to its last byte share it', async (t) => {
   }
 })
 
-t.test('entries and snapshots keep format 1 until they contain a kind that older managers do not know', async (t) => {
+t.test('entries and snapshots keep format 1 until they contain a kind of a later format', async (t) => {
   const store = new Store()
   const machine = new StoreMachine({ store, log: silentLog })
   const formats: unknown[] = []
@@ -621,7 +618,6 @@ t.test('entries and snapshots keep format 1 until they contain a kind that older
       note(data)
       return machine.apply({ index: store.index + 1, data })
     },
-    cluster: () => aCluster({ featureLevel: 5 }),
     takeCheckpoint: () => undefined,
     clock: { nowMs: () => 0, wallMs: () => WALL_MS, setTimer: () => ({ cancel: () => {} }) },
   })

@@ -10,7 +10,6 @@ import { type StreamedFile, tarStream } from '../../lib/encoding/write-tar.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Clock, formatTime, parseTime, sleep } from '../../lib/time/clock.ts'
 import { VERSION } from '../../lib/version.ts'
-import { hasFeature } from '../feature-levels.ts'
 import type { ObjectKind, StoreObject } from '../objects.ts'
 import { formatFor, isKnownFormat, KINDS, NEWEST_FORMAT, OBJECT_KINDS } from './kinds.ts'
 
@@ -20,8 +19,6 @@ export const MAX_BACKUP_BYTES = 512 * 1024 * 1024
 const MANIFEST = 'manifest.json'
 const KINDS_IN_ORDER = OBJECT_KINDS.toSorted((a, b) => KINDS[a].backup.place - KINDS[b].backup.place)
 const OBJECTS_PER_SLICE = 100
-/** The newest format that every released swarmctl can read. */
-const CLIENTS_FORMAT = 2
 
 /** The cluster's state after the Raft log entry `index`. */
 export interface BackupState {
@@ -38,37 +35,19 @@ export interface Backup extends BackupState {
  * do not affect the backup, because stored objects are immutable.
  * @throws {CodedError} BACKUP_TOO_LARGE, NO_CLUSTER
  */
-export function packBackup(state: BackupState, clock: Clock): Promise<Buffer> {
-  return pack(state, clock)
-}
-
-/**
- * Packs the state for a swarmctl before 0.4.0, which saves only a backup that it can read. Objects of newer formats go into a second
- * archive in the manifest, which such a client ignores. So does an older swarmd, but it refuses the cluster's feature level; below that
- * level, nothing is nested.
- * @throws {CodedError} BACKUP_TOO_LARGE, NO_CLUSTER
- */
-export async function packNestedBackup({ index, objects }: BackupState, clock: Clock): Promise<Buffer> {
-  const isNewer = ({ kind }: StoreObject): boolean => KINDS[kind].format > CLIENTS_FORMAT
-  const cluster = objects.find((object) => object.kind === 'cluster')
-  if (!cluster || !hasFeature(cluster, 'nestedBackups')) return await pack({ index, objects }, clock)
-  const nested = await pack({ index, objects: [cluster, ...objects.filter(isNewer)] }, clock)
-  return await pack({ index, objects: objects.filter((object) => !isNewer(object)) }, clock, nested.toString('base64'))
-}
-
-async function pack({ index, objects }: BackupState, clock: Clock, nested?: string): Promise<Buffer> {
+export async function packBackup({ index, objects }: BackupState, clock: Clock): Promise<Buffer> {
   const cluster = objects.find((object) => object.kind === 'cluster')
   if (!cluster) throw new CodedError('NO_CLUSTER', 'this manager has not caught up with the cluster yet')
   const wallMs = clock.wallMs()
   const parts: BackupPart[] = []
   const files: StreamedFile[] = []
-  let sizeBytes = nested?.length ?? 0
+  let sizeBytes = 0
   for (const kind of KINDS_IN_ORDER) {
     const { format, backup } = KINDS[kind]
     const hash = createHash('sha256')
     const chunks: Buffer[] = []
     const ofKind = objects.filter((object) => object.kind === kind)
-    // An empty file for a newer kind of object is left out, because older versions refuse any file that they do not know.
+    // A kind without objects gets no file unless every format has it: a reader of the manifest's format refuses a file of a later one.
     if (format > 1 && ofKind.length === 0) continue
     for (let at = 0; at < ofKind.length; at += OBJECTS_PER_SLICE) {
       const lines = ofKind.slice(at, at + OBJECTS_PER_SLICE).map((object) => `${JSON.stringify(object)}\n`)
@@ -91,7 +70,6 @@ async function pack({ index, objects }: BackupState, clock: Clock, nested?: stri
     createdAt: formatTime(wallMs),
     featureLevel: cluster.featureLevel,
     parts,
-    ...(nested !== undefined && { nested }),
   }
   const first = { name: MANIFEST, data: Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`) }
   const packed: Buffer[] = []
@@ -122,7 +100,7 @@ async function readArchive(archive: Uint8Array): Promise<Backup> {
   if (first?.name !== MANIFEST) throw damagedBackup(`${MANIFEST} is not its first file`)
   const manifest = parseManifest(first.data)
   if (manifest.parts.length !== files.length) throw damagedBackup('its manifest names other files')
-  // Only the files in the manifest are required, because an older swarmd wrote none for the kinds of objects that were added later.
+  // Only the files in the manifest are required, because a stored backup has none for the kinds of objects that were added later.
   const objects = manifest.parts.flatMap((part) => {
     const kind = OBJECT_KINDS.find((each) => KINDS[each].backup.file === part.name)
     const file = files.find(({ name }) => name === part.name)
@@ -196,7 +174,7 @@ export interface BackupManifest {
   /** the cluster's feature level; managers with a lower one cannot load the backup */
   readonly featureLevel: number
   readonly parts: readonly BackupPart[]
-  /** a second archive in base64; see `packNestedBackup` */
+  /** Only in a backup that was stored for a swarmctl before 0.4.0: a second archive in base64, with the kinds above format 2. */
   readonly nested?: string
 }
 

@@ -1,7 +1,6 @@
 // The table of kinds: all that the store, its log, snapshots, backups and events must know about each kind of object. A kind in
 // `ObjectsByKind` without a row here does not compile.
 
-import { LEVELS } from '../feature-levels.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject } from '../objects.ts'
 import {
   type Claim,
@@ -17,8 +16,6 @@ import {
 import { nodeGroups, serviceGroups, taskGroups, volumeGroups } from './groups.ts'
 
 export interface Kind<T> {
-  /** The leader stores such objects only from this feature level on. */
-  readonly level: number
   /** The oldest format version of log entries, snapshots and backups that may contain objects of this kind. */
   readonly format: number
   /** the keys of the indexes that list the object */
@@ -49,7 +46,6 @@ const none = (): readonly never[] => NONE
 /** A snapshot holds the kinds in this order, so a new kind goes to the end. */
 export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
   cluster: {
-    level: LEVELS.basics,
     format: 1,
     groups: none,
     claims: clusterClaims,
@@ -57,7 +53,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'cluster.jsonl', place: 1, field: 'spec' },
   },
   node: {
-    level: LEVELS.basics,
     format: 1,
     groups: nodeGroups,
     claims: nodeClaims,
@@ -65,7 +60,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'nodes.jsonl', place: 2, field: 'spec' },
   },
   service: {
-    level: LEVELS.basics,
     format: 1,
     groups: serviceGroups,
     claims: serviceClaims,
@@ -73,7 +67,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'services.jsonl', place: 7, field: 'spec' },
   },
   task: {
-    level: LEVELS.basics,
     format: 1,
     groups: taskGroups,
     claims: taskClaims,
@@ -81,7 +74,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'tasks.jsonl', place: 8, field: 'spec' },
   },
   network: {
-    level: LEVELS.basics,
     format: 1,
     groups: none,
     claims: networkClaims,
@@ -89,7 +81,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'networks.jsonl', place: 3, field: 'spec' },
   },
   secret: {
-    level: LEVELS.basics,
     format: 1,
     groups: none,
     claims: ({ spec }) => nameClaim('secret', spec.Name),
@@ -97,7 +88,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'secrets.jsonl', place: 4, field: 'spec' },
   },
   config: {
-    level: LEVELS.basics,
     format: 1,
     groups: none,
     claims: ({ spec }) => nameClaim('config', spec.Name),
@@ -105,7 +95,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'configs.jsonl', place: 6, field: 'spec' },
   },
   certificate: {
-    level: LEVELS.http,
     format: 2,
     groups: none,
     claims: none,
@@ -113,7 +102,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'certificates.jsonl', place: 5, field: 'keyPem', isText: true },
   },
   volume: {
-    level: LEVELS.volumes,
     format: 2,
     groups: volumeGroups,
     claims: volumeClaims,
@@ -121,7 +109,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'volumes.jsonl', place: 9, field: 'spec' },
   },
   user: {
-    level: LEVELS.rbac,
     format: 3,
     groups: none,
     claims: ({ name }) => nameClaim('user', name),
@@ -129,7 +116,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'users.jsonl', place: 10, field: 'rights' },
   },
   stack: {
-    level: LEVELS.rbac,
     format: 3,
     groups: none,
     claims: ({ name }) => nameClaim('stack', name),
@@ -137,7 +123,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'stacks.jsonl', place: 11, field: 'exceptions' },
   },
   audit: {
-    level: LEVELS.rbac,
     format: 3,
     groups: none,
     claims: none,
@@ -146,7 +131,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'audit.jsonl', place: 12, field: 'json', isText: true },
   },
   release: {
-    level: LEVELS.releases,
     format: 4,
     groups: ({ stack }) => [stack],
     claims: releaseClaims,
@@ -154,7 +138,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'releases.jsonl', place: 14, field: 'steps' },
   },
   revision: {
-    level: LEVELS.releases,
     format: 4,
     groups: ({ stack }) => [stack],
     claims: none,
@@ -162,7 +145,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'revisions.jsonl', place: 13, field: 'spec' },
   },
   channel: {
-    level: LEVELS.notifications,
     format: 5,
     groups: none,
     claims: ({ name }) => nameClaim('channel', name),
@@ -170,7 +152,6 @@ export const KINDS: { readonly [K in ObjectKind]: Kind<ObjectsByKind[K]> } = {
     backup: { file: 'channels.jsonl', place: 15, field: 'address', isText: true },
   },
   repository: {
-    level: LEVELS.backups,
     format: 6,
     groups: none,
     claims: none,
@@ -190,8 +171,8 @@ export function kindOf({ kind }: StoreObject): Omit<Kind<StoreObject>, 'backup'>
 }
 
 /**
- * The oldest format version that can hold these objects, so that older versions of swarmd can read the data whenever possible. It depends
- * only on the objects' kinds, because a new format does nothing but add kinds.
+ * The oldest format version that can hold these objects, so that the last release can read the data as long as it has no newer kind. It
+ * depends only on the objects' kinds, because a new format does nothing but add kinds.
  */
 export function formatFor(objects: readonly { readonly kind: ObjectKind }[]): number {
   return objects.reduce((format, { kind }) => Math.max(format, KINDS[kind].format), 1)

@@ -11,14 +11,9 @@ import type { StoreView } from '../store/types.ts'
  * @param recipient "age1…": public key that the backup is encrypted for
  * @throws {CodedError} BACKUP_TOO_LARGE, NO_CLUSTER
  */
-export async function sealedBackup(
-  view: StoreView,
-  recipient: string,
-  clock: Clock,
-  pack: typeof packBackup = packBackup,
-): Promise<Buffer> {
+export async function sealedBackup(view: StoreView, recipient: string, clock: Clock): Promise<Buffer> {
   const state: BackupState = { index: view.index, objects: allObjects(view) }
   // The encryption code is loaded only here, because most nodes never make a backup.
   const { sealInSlices } = await import('../../lib/crypto/age-file.ts')
-  return await sealInSlices(await pack(state, clock), recipient, clock)
+  return await sealInSlices(await packBackup(state, clock), recipient, clock)
 }

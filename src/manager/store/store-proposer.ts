@@ -2,9 +2,6 @@
 // proposed at the same moment, or if they have to wait because too many entries are being committed.
 
 import { MAX_RECORD_BYTES } from '../../api/cluster/audit.ts'
-import { requireLevel } from '../../api/feature-levels.ts'
-import { KINDS } from '../../api/kinds/kinds.ts'
-import type { Cluster } from '../../api/objects.ts'
 import { Histogram } from '../../lib/collections/histogram.ts'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
@@ -64,8 +61,6 @@ export interface StoreProposerOptions {
   /** Raft's `propose`; resolves with the results of applying the entry on this manager */
   readonly propose: (data: Uint8Array) => Promise<readonly TransactionResult[]>
   readonly takeCheckpoint: () => Checkpoint | undefined
-  /** returns the cluster object, from which the proposer reads the feature level */
-  readonly cluster: () => Cluster | undefined
   readonly clock: Clock
 }
 
@@ -118,7 +113,6 @@ export class StoreProposer implements Proposer {
     }
     return new Promise((resolve, reject) => {
       const format = formatOf(transaction)
-      if (format > 1) this.#requireLevels(transaction)
       const startMs = this.#options.clock.nowMs()
       this.#queue.push({ startMs, changes: transaction.length, isOfClient, format, bytes, resolve, reject })
       if (isOfClient) this.#clients.arrived()
@@ -126,15 +120,6 @@ export class StoreProposer implements Proposer {
       this.#queuedBytes += bytes.byteLength
       this.#schedule()
     })
-  }
-
-  /** Refuses objects of a kind that some manager does not know yet, because they would stop that manager. */
-  #requireLevels(transaction: Transaction): void {
-    for (const change of transaction) {
-      if (change.kind !== 'create') continue
-      const { kind } = change.object
-      requireLevel(this.#options.cluster(), KINDS[kind].level, `an object of the kind ${kind}`)
-    }
   }
 
   /** Proposes the waiting transactions in a microtask, so that all transactions from the current synchronous code share an entry. */

@@ -1,7 +1,7 @@
 // The routes for backups and for recovery from them. A backup is the state of the whole cluster. It contains secrets, so it is sent only
 // encrypted, for the recipient in the request.
 
-import { MAX_BACKUP_BYTES, packBackup, packNestedBackup, readBackup } from '../../../../api/kinds/backup-archive.ts'
+import { MAX_BACKUP_BYTES, readBackup } from '../../../../api/kinds/backup-archive.ts'
 import { object, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { Mutex } from '../../../../lib/async/mutex.ts'
@@ -26,11 +26,9 @@ export function backupRoutes({ cluster, clock }: ServerContext<DiskAccess>): rea
   const send = async (call: Call, view: () => StoreView | Promise<StoreView>): Promise<void> => {
     const recipient = parameter(call, 'recipient')
     if (!isAgeRecipient(recipient)) throw refusal(`invalid recipient ${JSON.stringify(recipient)}: must be "age1…"`)
-    // Only a swarmctl before 0.4.0 does not name itself.
-    const pack = call.request.headers['user-agent'] === undefined ? packNestedBackup : packBackup
     await mutex.run(async () => {
       if (call.signal.aborted) return
-      const sealed = await sealedBackup(await view(), recipient, clock, pack)
+      const sealed = await sealedBackup(await view(), recipient, clock)
       const { response } = call
       response.writeHead(200, { 'Content-Type': 'application/octet-stream', 'Content-Length': sealed.length })
       for (let at = 0; at < sealed.length; at += CHUNK_BYTES) {
