@@ -28,6 +28,7 @@ import { ScheduleController } from './schedules/schedule-controller.ts'
 import { BindKeeper } from './volumes/claims/bind-keeper.ts'
 import { HostnameKeeper } from './volumes/claims/hostname-keeper.ts'
 import { ProjectClaims } from './volumes/claims/project-claims.ts'
+import { StayConversion } from './volumes/stay-conversion.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
@@ -48,6 +49,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
   const allocator = options.allocator ?? new Allocator()
   const scheduler = new Scheduler(VOLUME_TIES)
   const controllers: readonly Controller[] = [
+    new StayConversion(),
     new ServiceController({ volumes: VOLUME_TIES, routePorts, hasSession: options.hasSession }, allocator, scheduler),
     allocator,
     scheduler,

@@ -41,6 +41,8 @@ async function recover(c: SmallCluster, listed: readonly Snapshot[] = [], isRehe
   const next = new SmallCluster(2)
   await next.clock.advance(c.clock.wallMs() - next.clock.wallMs())
   const options = { snapshot: STATE, listed: [STATE, ...listed], access, isRehearsal, wallMs: c.clock.wallMs(), random }
+  await c.stop()
+  await c.write([updateTo({ ...c.store.cluster()!, volumesStay: false })])
   next.log.restore(recoveredState(c.store, options))
   await next.addNode('new', { role: 'manager' })
   next.elect()
@@ -70,7 +72,8 @@ t.test(
       ['new'],
     )
     t.match(record(c).restore, { snapshotId: 'named', isForLoss: true })
-    t.equal(await places(c), '', 'also in a cluster whose tasks do not stay with their volumes by default')
+    t.equal(await places(c), '', 'also in a cluster that 0.1.0 has created')
+    t.same(c.store.cluster()?.spec.Labels, { 'io.swarmctl.volumes': 'stay' })
     t.match(waitText(c), 'waiting for the volume data to be restored')
     t.match(noticesOf(c), 'Volume data has a newer snapshot')
   },

@@ -36,6 +36,7 @@ export function aCluster(over: Partial<Cluster> = {}): Cluster {
     dataPathPort: 4789,
     featureLevel: OWN_FEATURE_LEVEL,
     unlockKey: '',
+    volumesStay: true,
     ...over,
   }
 }

@@ -9,7 +9,6 @@ import { allObjects } from '../../api/kinds/kinds.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
-import { Store } from '../store/store.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import type { StateSnapshot } from './last-states.ts'
@@ -40,8 +39,7 @@ const OTHER_WRITER_COUNTS_MS = 7 * 24 * 3_600_000
 /** Kinds that are not taken over as they are. No node is, so the certificate of an old machine that returns is refused. */
 const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 'task', 'volume', 'repository'])
 
-export function recoveredState(stored: StoreView, options: RecoveryOptions): BackupState {
-  const view = withStayingVolumes(stored)
+export function recoveredState(view: StoreView, options: RecoveryOptions): BackupState {
   const { snapshot, listed, access, keys, damage, isRehearsal, wallMs, random } = options
   const repository = requireRepository(view)
   const own = listed.filter(
@@ -109,7 +107,7 @@ function repositoryNotices(repository: RepositoryRecord, options: RecoveryOption
   ]
 }
 
-/** A 0.4.0 cluster does not detect a second writer. But its state reveals one if it does not know the preceding state. */
+/** A state that 0.4.0 has stored has no `otherWriter`. But it reveals a second writer if it does not know the preceding state. */
 function otherWriterOf(
   { otherWriter, stateRun, failure }: RepositoryRecord,
   { snapshot, listed }: RecoveryOptions,
@@ -135,12 +133,4 @@ function guestHostnames(view: StoreView): Record<string, string> {
   const earlier = requireRepository(view).recovery?.hostnames
   const nodeIds = view.list('volume').flatMap(({ guest, nodeId }) => (guest ? nodeId : []))
   return Object.fromEntries(nodeIds.map((id) => [id, earlier?.[id] ?? nodeName(view, id)]))
-}
-
-/** In a cluster that 0.1.0 has created, tasks would otherwise start at once, on empty volumes. */
-function withStayingVolumes(view: StoreView): StoreView {
-  const store = new Store()
-  const objects = allObjects(view).map((one) => (one.kind === 'cluster' ? { ...one, volumesStay: true } : one))
-  store.restore(view.index, objects)
-  return store
 }

@@ -1,6 +1,5 @@
 // The objects that `swarm init` creates: the cluster with its root certificate and join tokens, and its first node.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import type { SwarmSpec } from '../../api/spec.ts'
 import {
@@ -49,7 +48,7 @@ export function createCluster(options: CreateClusterOptions): Cluster {
     subnetSize: options.subnetSize || DEFAULT_SUBNET_SIZE,
     dataPathPort: options.dataPathPort || DEFAULT_DATA_PATH_PORT,
     featureLevel: options.featureLevel,
-    ...(options.featureLevel >= LEVELS.volumes && { volumesStay: true }),
+    volumesStay: true,
     unlockKey: options.spec?.EncryptionConfig?.AutoLockManagers ? newUnlockKey(random) : '',
   }
 }
