@@ -87,7 +87,7 @@ export interface Cluster extends Base {
   readonly defaultAddressPools: readonly string[]
   /**
    * Whether automatically chosen subnets avoid the /16 around each private address of a node. Not set if the user has chosen the pools, nor
-   * in clusters that an older version created.
+   * in a stored cluster from before that rule.
    */
   readonly avoidsPrivateRanges?: boolean
   readonly subnetSize: number
@@ -96,7 +96,10 @@ export interface Cluster extends Base {
   readonly featureLevel: number
   /** The key that `swarm unlock` asks for, in base64; empty without autolock. */
   readonly unlockKey: string
-  /** Whether a slot's tasks by default return to the node that has their volumes. Not set in clusters that an older version created. */
+  /**
+   * Without it, a leader of 0.9.0 does not return a slot's tasks to the node of their volumes by default. Only a cluster that 0.1.0 has
+   * stored lacks it, until manager/volumes/stay-conversion.ts has run. No rule reads it.
+   */
   readonly volumesStay?: boolean
   /** How far the cluster is in encrypting all traffic between nodes; undefined means `off`. Only the leader's controller writes it. */
   readonly encryption?: EncryptionStage
@@ -147,12 +150,12 @@ export interface Node extends Base {
   readonly downSince: string
   /**
    * When the node's last outage began (RFC 3339). Its return clears `downSince`, but the leader must then still tell which nodes were
-   * silent at the same time (manager/orchestrator/was-cut-off.ts). An older leader does not write it.
+   * silent at the same time (manager/orchestrator/was-cut-off.ts).
    */
   readonly lastDownSince?: string
   /**
    * Since when the leader has been in uninterrupted contact with the node (RFC 3339, the leader's wall clock): the start of its session, or
-   * the end of a stall of the leader. undefined if only older managers have seen it.
+   * the end of a stall of the leader. undefined before its first session; a stored node may lack it until its next one.
    */
   readonly readySince?: string
   /**
@@ -162,7 +165,7 @@ export interface Node extends Base {
   readonly awayUntil?: string
   /**
    * When this manager has last returned from a planned stop (RFC 3339). For a moment after that, it is not reported as unreachable. A crash
-   * does not set the field, or a swarmd that keeps crashing would never be reported. An older leader does not write it.
+   * does not set the field, or a swarmd that keeps crashing would never be reported.
    */
   readonly returnedAt?: string
   /** How far the node's clock is ahead of the leader's clock; only set while the two clocks differ. */
@@ -176,7 +179,7 @@ export interface Node extends Base {
   readonly awaitedUntil?: string
   /**
    * The duration of the wait that ends at `awaitedUntil`. With it, the leader can restart the wait if `awaitedUntil` came from a wrong
-   * clock. An older swarmd does not set this field.
+   * clock. A stored wait may lack it.
    */
   readonly awaitedMs?: number
   /**
@@ -189,7 +192,7 @@ export interface Node extends Base {
    * tasks, the value is `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.
    */
   readonly rebalanceDue?: string
-  /** since when the node is drained (RFC 3339); undefined if an older manager has drained it */
+  /** since when the node is drained (RFC 3339); a stored node may be drained without it */
   readonly drainedAt?: string
   /** the feature level of the node's swarmd, if it is below that of the leader with which the node has registered */
   readonly olderLevel?: number
@@ -299,7 +302,7 @@ export interface Service extends Base {
    * The stored name keeps an older word.
    */
   readonly hold?: string | undefined
-  /** Set from `compose stop` until a start, an update or a deployment. The service has no tasks meanwhile. From feature level 17 on. */
+  /** Set from `compose stop` until a start, an update or a deployment. The service has no tasks meanwhile. */
   readonly stopped?: ServiceStop
   /**
    * Replaces the grace period of the tasks that the last change of the spec replaces or removes (manager/orchestrator/given-grace.ts).
@@ -367,14 +370,16 @@ export interface ServiceProblem {
   readonly since: string
 }
 
-export interface UpdateProgress {
+export type UpdateProgress = UpdateRun & (UpdateWait | { readonly [Field in keyof UpdateWait]?: never })
+
+interface UpdateRun {
   /** identifies this run of the updater; tasks that it creates have this id in `origin.updateId` */
-  readonly id?: string
+  readonly id: string
   readonly specVersion: number
   /** ids of the update's tasks that have failed, without duplicates */
   readonly failedTaskIds: readonly string[]
-  /** the keys of the failed tasks' slots, so that each slot counts only once towards the failure ratio; undefined from older leaders */
-  readonly failedSlots?: readonly string[]
+  /** the keys of the failed tasks' slots, so that each slot counts only once towards the failure ratio */
+  readonly failedSlots: readonly string[]
   /**
    * The first task that failed after its monitor period. One such failure may have nothing to do with the new version, so it does not count
    * yet. If a second one follows, both count as failures of the update.
@@ -386,13 +391,15 @@ export interface UpdateProgress {
    * slots left.
    */
   readonly lastSlotDoneAt: string
+}
+
+interface UpdateWait {
   /** Since when the update has been unable to stop the next old task (RFC 3339). */
-  readonly waitsSince?: string
-  /** What the update has been waiting for since `waitsSince`. Older leaders do not set it, and wait only for a node. */
-  readonly waitsFor?: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
+  readonly waitsSince: string
+  readonly waitsFor: 'node' | 'image' | 'new-task' | 'port' | 'replica' | 'listener'
   /** Only while `waitsFor` is `port`: the key of the slot whose new task has not opened its port. */
   readonly waitsForSlot?: string
-  /** Only while `waitsFor` is `port`: when the time for opening the port ends (RFC 3339). An older leader stores none. */
+  /** Only while `waitsFor` is `port`: when the time for opening the port ends (RFC 3339). A stored wait may lack it. */
   readonly waitsUntil?: string
   /**
    * Only while `waitsFor` is `port`: the time for opening the port is over, but the update waits on, because the task may be migrating
@@ -430,21 +437,21 @@ export interface TaskStatus {
   readonly ports: readonly PortConfig[]
   /** TCP ports that the image exposes; only back ends of the HTTP proxy report them */
   readonly exposedPorts?: readonly number[]
-  /** Details of the task's failure, from its worker. An older follower stores this field without reading it; an older leader drops it. */
+  /** Details of the task's failure, from its worker. A stored failure may have only `error`. */
   readonly cause?: TaskCause
   /**
    * What the task waits for. For a pending task, this is a structured form of `error`. For a task on a node, it is what its worker waits
-   * for, unless `impliedWait` can tell that from other fields. So read it with `startWait`. Older leaders write only `error`, and drop a
-   * worker's wait.
+   * for, unless `impliedWait` can tell that from other fields. So read it with `startWait`. A stored status may have only
+   * `error`.
    */
   readonly wait?: TaskWait
-  /** Set if an older leader has rejected the task because the task's node no longer satisfies its requirements. */
+  /** Only in a status that 0.4.0 has stored: the leader has rejected the task because its node no longer satisfied its requirements. */
   readonly isMisplaced?: true
   /** The task runs but gets no traffic: its health check fails, and the service uses that check for readiness instead of restarts. */
   readonly isNotReady?: true
   /**
    * What the running container's health check says. `starting` is left out if the spec names the check, so that an ordinary start costs no
-   * further write. An older leader drops it.
+   * further write.
    */
   readonly health?: 'starting' | 'healthy' | 'unhealthy'
   /**
@@ -454,18 +461,18 @@ export interface TaskStatus {
   readonly isUnconfirmed?: true
   /**
    * Set if the node checks the container early: how long it may take from the moment the program is ready until the engine's check says so.
-   * Time limits grow by this much, or they would fail a task that only waits for its next check. An older leader drops it.
+   * Time limits grow by this much, or they would fail a task that only waits for its next check.
    */
   readonly checkWaitMs?: number
-  /** When the container has started (RFC 3339). Only reported while a starting task fails its check. An older leader drops it. */
+  /** When the container has started (RFC 3339). Only reported while a starting task fails its check. */
   readonly startedAt?: string
   /** the start period of the image's health check, if the spec sets none */
   readonly imageStartPeriodMs?: number
-  /** the interval of the image's health check, if the spec sets none. An older leader drops it. */
+  /** the interval of the image's health check, if the spec sets none */
   readonly imageIntervalMs?: number
   /**
    * The TCP ports on which the program accepts connections from outside its container. They are reported from the state `running` on, or
-   * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and from older workers.
+   * earlier if the task waits only for its ports, and stay in the status when the task ends. undefined for jobs, and up to 0.3.0.
    */
   readonly listeningPorts?: readonly number[]
   /**
@@ -492,15 +499,15 @@ export interface TaskStatus {
    * successor in favour of a container that has ended meanwhile.
    */
   readonly seenAfter?: string
-  /** Set once the worker has restarted the container without a leader. An older leader drops this field and the next. */
+  /** Set once the worker has restarted the container without a leader. */
   readonly restarts?: OwnRestarts
   readonly restartPhase?: RestartPhase
   /**
    * The task has ended, and somebody has started its container again, as `docker restart` does. That container gets no clients, so a server
-   * needs a new task although it has exited with 0 (manager/tasks/restart-policy.ts). An older leader drops this field.
+   * needs a new task although it has exited with 0 (manager/tasks/restart-policy.ts).
    */
   readonly isStartedAgain?: true
-  /** The grace period, if the task has outlasted it and was killed. An older leader drops this field. */
+  /** The grace period, if the task has outlasted it and was killed. */
   readonly killedAfterMs?: number
 }
 
@@ -575,8 +582,8 @@ export interface Task extends Base {
    */
   readonly failures?: number
   /**
-   * Set if the leader that created the task enforces the role for the Docker socket that `serviceLabels` request. A task that an older
-   * leader created lacks this flag, and may have a socket with admin rights.
+   * Set if the task's Docker socket has the role that `serviceLabels` request. A task that was stored before roles existed lacks this
+   * flag, and may have a socket with admin rights.
    */
   readonly hasRoleSocket?: true
   /** only on the task of a `pre_start` step or a one-off command: the replica whose volumes and template values the task uses */
@@ -585,7 +592,7 @@ export interface Task extends Base {
    * Set on one-shot work, such as a migration, that may start a database server on the data of a service that waits for it. Two servers on
    * one directory would corrupt it, so the two never run at once (manager/tasks/server-steps.ts). `stops` names the services that stop for
    * the task, and is empty unless a release or a user has asked for the run. `isCut`: its service was killed after
-   * the task had been told to start, so its work may be half done. From feature level 17 on.
+   * the task had been told to start, so its work may be half done.
    */
   readonly serverStep?: { readonly stops: readonly string[]; readonly isCut?: true }
   /** only on the task of a one-off command */
@@ -608,7 +615,7 @@ export interface Task extends Base {
   readonly hasNoModel?: true
   /**
    * From `turnAt` on, if no other task serves, new connections to these TCP ports wait for this task instead of being refused
-   * (manager/dispatcher/planned-gaps.ts). They come from the `quickPorts` of an earlier task. From feature level 13 on.
+   * (manager/dispatcher/planned-gaps.ts). They come from the `quickPorts` of an earlier task.
    */
   readonly heldPorts?: readonly number[]
   /** Set if the task replaces a version that listened on a published or routed port. Its update waits until it listens on one too. */
@@ -622,7 +629,7 @@ export interface Task extends Base {
   readonly givenFirstStartMs?: number
   /**
    * The ports of its predecessor, if a failure rolls the update back and the task cannot be migrating data. Its first start is over when
-   * its health check has used up its retries while it listens on all of them. An older worker ignores this.
+   * its health check has used up its retries while it listens on all of them. A worker of 0.9.0 ignores this.
    */
   readonly failsOnPorts?: readonly number[]
   /**
@@ -635,39 +642,39 @@ export interface Task extends Base {
    * begin at this time.
    */
   readonly settledAt?: string
-  /** The store's index at the task's creation, which orders tasks even if a clock was wrong. Tasks of older versions have none. */
+  /** The store's index at the task's creation, which orders tasks even if a clock was wrong. A task that 0.3.0 or earlier has stored has none. */
   readonly createdIndex?: number
   /** The task was created while the old task of its slot still ran, and starts only after that one has ended. */
   readonly followsPredecessor?: true
   /**
    * The tasks beside which the slot had already run when this task was created. This task does not wait for their end. Say an old task
    * needs an hour to stop, and its start-first successor crashes: without this field, the slot would stay down for the rest of that hour
-   * (manager/orchestrator/tasks-beside.ts). With an older leader or worker, the task waits.
+   * (manager/orchestrator/tasks-beside.ts).
    */
   readonly besideTaskIds?: readonly string[]
   /**
    * Set if the slot has got a turn for this task: the permission to stop its old task. A service has only as many turns as its update
    * parallelism (manager/orchestrator/budget.ts). The turn is stored, or a new leader could stop further replicas while this one still
-   * starts. An older leader ignores it, and stores none.
+   * starts. A task that 0.5.0 or earlier has stored has none (manager/orchestrator/slot-record.ts).
    */
   readonly turn?: Turn
   /** When the old task was told to stop for this one (RFC 3339). This task's start-up timeouts count from then. */
   readonly turnAt?: string
   /**
    * When this task was first told to stop (RFC 3339), if it may have been running. Its time to stop counts from then, so a second order
-   * does not extend it. An older leader stores none.
+   * does not extend it. A stored task may lack it.
    */
   readonly stopAt?: string
   /** The slot had this task when its service was stopped, and returns with the service (manager/tasks/stopped-service.ts). */
   readonly isStoppedWithService?: true
-  /** Replaces the spec's grace period. With 0, the task is killed without a drain or a hook. An older worker ignores this. */
+  /** Replaces the spec's grace period. With 0, the task is killed without a drain or a hook. */
   readonly stopGraceMs?: number
-  /** Why the task should leave, unless it is only outdated. An older leader ignores this, and replaces the task by its own rules. */
+  /** Why the task should leave, unless it is only outdated. */
   readonly leaving?: Leaving
   /**
    * When the leader gave the task up only because its node was silent (RFC 3339). The stored desired state is `shutdown`, but the
    * assignment does not say so. The worker thus keeps the container when the node returns, and the leader can then choose between this task
-   * and its successor (manager/orchestrator/unknown-tasks.ts). From feature level 13 on.
+   * and its successor (manager/orchestrator/unknown-tasks.ts).
    */
   readonly unknownSince?: string
   /** The task was rejected and immediately retried on another node, so it does not count as a failure. */
@@ -678,10 +685,10 @@ export interface Task extends Base {
   readonly placement?: TaskPlacement
   /**
    * The task reuses the resources that the other tasks of its slot have reserved on the node, so it must not start before these tasks have
-   * ended. It is set only from feature level 12 on, because the store of an older manager would refuse the assignment.
+   * ended.
    */
   readonly sharesRoom?: true
-  /** The nodes that had rejected the spec when the task was created (placement/rejections.ts). From feature level 12 on. */
+  /** The nodes that had rejected the spec when the task was created (placement/rejections.ts). */
   readonly rejections?: {
     /** the ids of at most 32 nodes; the one that rejected most recently is last */
     readonly nodeIds: readonly string[]
@@ -696,7 +703,7 @@ export interface Task extends Base {
   readonly plainVolumes?: readonly string[]
   /** The worker rejects the task if one of these volumes is missing, because the engine would silently create an empty volume. */
   readonly requiredVolumes?: readonly RequiredVolume[]
-  /** The host name that the task has from its replica (manager/tasks/kept-hostname.ts). It never changes. From feature level 17 on. */
+  /** The host name that the task has from its replica (manager/tasks/kept-hostname.ts). It never changes. */
   readonly keptHostname?: string
   /** names of the volumes that no other task may write to while this one runs */
   readonly soleWriterOf?: readonly string[]
@@ -851,7 +858,7 @@ export interface OrderFailure {
   /** how many orders have failed in a row */
   readonly count: number
   readonly retryMs: number
-  /** wall time of the failure; undefined from older versions */
+  /** wall time of the failure; a stored failure may lack it */
   readonly atMs?: number
   /** digest of the cluster's ACME settings at the time; if the settings change, the retry delay ends */
   readonly settings: string

@@ -436,7 +436,7 @@ t.test('case 31: nothing commits after the right or the exception is gone', asyn
   const losses = {
     stack: () => ({
       ...cluster.store.byName('stack', 'shop')!,
-      exceptions: { networks: [], hosts: [], ports: [], folders: [], secrets: [], configs: [] },
+      exceptions: { networks: [], hosts: [], ports: [], folders: [], secrets: [], configs: [], volumes: [] },
     }),
     user: () => ({ ...cluster.store.byName('user', 'ci')!, rights: { role: 'viewer' as const } }),
   }

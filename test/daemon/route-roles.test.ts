@@ -292,7 +292,7 @@ function addSpares(): number {
         id: `${stack}6`,
         meta: UNSTORED,
         name: stack,
-        exceptions: { networks: [], hosts: [`${stack}.example.com`], ports: [], folders: [], secrets: [], configs: [] },
+        exceptions: { networks: [], hosts: [`${stack}.example.com`], ports: [], folders: [], secrets: [], configs: [], volumes: [] },
       } as const,
     ]
   })

@@ -138,8 +138,10 @@ t.test('an update that holds says for what', async (t) => {
   await c.changeService('web', ({ specVersion }) => ({
     updateStatus: { State: 'updating' },
     updateProgress: {
+      id: 'update',
       specVersion,
       failedTaskIds: [],
+      failedSlots: [],
       totalSlots: 1,
       lastSlotDoneAt: '',
       waitsSince,

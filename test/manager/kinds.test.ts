@@ -1,16 +1,12 @@
 // An object of every kind in the table goes through the log, a snapshot, a backup, a restore and a forced cluster.
 
 import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import { gunzipSync } from 'node:zlib'
 import t from 'tap'
-import { packBackup, packNestedBackup, parseManifest, readBackup } from '../../src/api/kinds/backup-archive.ts'
-import { allObjects, KINDS, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
+import { type Backup, packBackup, readBackup } from '../../src/api/kinds/backup-archive.ts'
+import { allObjects, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import type { ObjectKind, ObjectsByKind, StoreObject } from '../../src/api/objects.ts'
-import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { createKey, createRequest } from '../../src/lib/crypto/x509.ts'
 import { decode } from '../../src/lib/encoding/codec.ts'
-import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -21,9 +17,10 @@ import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
+import { storedForm } from '../../src/manager/store/stored-forms.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aConfig, aNetwork, aNode, aRelease, aSecret, aService, aTask, UNSTORED } from '../support/objects.ts'
-import { storedFile } from '../support/stored-file.ts'
+import { storedBackup } from '../support/stored-file.ts'
 
 const clock = new SystemClock()
 const random = new SeededRandom(1)
@@ -48,7 +45,7 @@ const SAMPLES: { readonly [K in ObjectKind]: readonly [ObjectsByKind[K], format:
       ...base,
       kind: 'stack',
       name: 'shop',
-      exceptions: { networks: [], hosts: [], ports: ['80/tcp'], folders: [], secrets: [], configs: [] },
+      exceptions: { networks: [], hosts: [], ports: ['80/tcp'], folders: [], secrets: [], configs: [], volumes: [] },
     },
     3,
   ],
@@ -89,14 +86,13 @@ const SAMPLES: { readonly [K in ObjectKind]: readonly [ObjectsByKind[K], format:
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 const formatOf = (bytes: Uint8Array | undefined): unknown => (decode(bytes!) as readonly unknown[])[0]
 
-function manager(featureLevel = OWN_FEATURE_LEVEL) {
+function manager() {
   const store = new Store()
   const machine = new StoreMachine({ store, log: silentLog })
   const entries: Uint8Array[] = []
   const proposer = new StoreProposer({
     propose: async (data) => machine.apply({ index: entries.push(data), data }),
     takeCheckpoint: () => undefined,
-    cluster: () => ({ ...SAMPLES.cluster[0], featureLevel }),
     clock,
   })
   const create = (object: StoreObject) => proposer.propose([{ kind: 'create', object }])
@@ -142,13 +138,6 @@ for (const kind of OBJECT_KINDS) {
     if (kind === 'cluster') t.match(restored, { rootCa: { digest: SAMPLES.cluster[0].rootCa.digest } })
     else t.same(plain(restored), plain(stored), 'the restored cluster')
   })
-
-  if (format === 1) continue
-  t.test(`a ${kind} is not stored while a manager is too old for it`, async (t) => {
-    const { entries, create } = manager(KINDS[kind].level - 1)
-    await t.rejects(create(sample), /needs feature level/)
-    t.same(entries, [])
-  })
 }
 
 t.test('users and stacks have unique names, in which case matters', async (t) => {
@@ -169,25 +158,16 @@ t.test('docker events tell nothing of users, exceptions, audit records and revis
   t.same(types, ['node', 'service', 'network', 'secret', 'config', 'certificate', 'release'])
 })
 
-t.test('a backup for an old client shows only kinds that it knows, and holds all', async (t) => {
-  const packed = async (featureLevel: number) => {
-    const others = OBJECT_KINDS.filter((kind) => kind !== 'cluster').map((kind) => SAMPLES[kind][0])
-    const state = { index: 7, objects: [{ ...SAMPLES.cluster[0], featureLevel }, ...others] }
-    const archive = await packNestedBackup(state, clock)
-    const [manifest] = await readTar(gunzipSync(archive))
-    return { state, archive, format: parseManifest(manifest!.data).format }
-  }
-  const { state, archive, format } = await packed(OWN_FEATURE_LEVEL)
-  t.equal(format, 2)
-  const [read, whole] = [await readBackup(archive), await readBackup(await packBackup(state, clock))]
-  t.same(read.objects, whole.objects)
-  t.same({ ...read.manifest, createdAt: '' }, { ...whole.manifest, createdAt: '' })
-  t.equal((await packed(11)).format, whole.manifest.format, 'but not while 0.3.0 would restore only a part of it')
+t.test('a backup that was stored for an old client opens with the kinds that are nested in it', async (t) => {
+  const [nested, plain] = await Promise.all([storedBackup('6c5a123-old-client.backup'), storedBackup('6c5a123.backup')])
+  const ids = ({ objects }: Backup) => objects.flatMap(({ kind, id }) => (kind === 'audit' ? [] : `${kind} ${id}`))
+  t.same(ids(nested).toSorted(), ids(plain).toSorted())
+  const files = ({ manifest }: Backup) => [manifest.format, manifest.parts.map(({ name }) => name).toSorted()]
+  t.same(files(nested), files(plain))
 })
 
-t.test('older data has the hash, snapshot and backup files that managers of feature level 8 give it', async (t) => {
-  const file = readFileSync(storedFile('57b85b2.backup'))
-  const { manifest, index, objects } = await readBackup(await openAgeFile(file, 'kept'))
+t.test('stored data keeps the hash, snapshot and backup files that its managers have given it', async (t) => {
+  const { manifest, index, objects } = await storedBackup('57b85b2.backup')
   const { store, machine } = manager()
   store.restore(index, objects)
   t.equal(store.stateHash(), '8443618399f311bf')
@@ -197,6 +177,6 @@ t.test('older data has the hash, snapshot and backup files that managers of feat
       .digest('hex'),
     'ea05ba63860b4a599d1cf437f19c4a9e318ab8534b9859ef76595aae8a335ef1',
   )
-  const again = await readBackup(await packBackup({ index, objects: allObjects(store) }, clock))
+  const again = await readBackup(await packBackup({ index, objects: allObjects(store).map(storedForm) }, clock))
   t.same([again.manifest.format, again.manifest.parts], [2, manifest.parts])
 })

@@ -103,7 +103,7 @@ t.test('a network outside the stack is visible if it is the ingress, allowed, or
       id: 'stack1',
       meta: UNSTORED,
       name: 'shop',
-      exceptions: { networks: ['allowed'], hosts: [], ports: [], folders: [], secrets: [], configs: [] },
+      exceptions: { networks: ['allowed'], hosts: [], ports: [], folders: [], secrets: [], configs: [], volumes: [] },
     },
   )
   const view = scopedView(store, VIEWER)

@@ -19,8 +19,7 @@ export function encodeLogin(login: RegistryLogin): string {
 }
 
 /**
- * Converts the header to padded base64url. An engine silently treats any other form as no login. Released versions of swarmctl left the
- * padding out, and services still store such headers.
+ * Converts the header to padded base64url. An engine silently treats any other form as no login, and some clients leave the padding out.
  */
 export function paddedLogin(header: string): string {
   const urlSafe = header.replaceAll('+', '-').replaceAll('/', '_')

@@ -55,7 +55,7 @@ export function exceptionsOf({
 
 export function stackJson(
   Name: string,
-  { networks, hosts, ports, folders, secrets, configs, volumes = [] }: Exceptions,
+  { networks, hosts, ports, folders, secrets, configs, volumes }: Exceptions,
 ): StackJson {
   return {
     Name,

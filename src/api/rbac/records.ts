@@ -34,8 +34,8 @@ export interface Exceptions {
   readonly secrets: readonly string[]
   /** names of configs that services may use */
   readonly configs: readonly string[]
-  /** names of volumes that services may mount; undefined in a record from before feature level 18 */
-  readonly volumes?: readonly string[]
+  /** names of volumes that services may mount */
+  readonly volumes: readonly string[]
 }
 
 export interface StackRecord {

@@ -1,7 +1,7 @@
 // Describes stored objects and their changes for the audit log: the changed fields, with their new values unless those may be secret.
 
 import type { AuditedObject } from '../../api/cluster/audit.ts'
-import type { Release, Revision, Service, Stack, StoreObject, Task, User } from '../../api/objects.ts'
+import type { Release, Revision, Service, StoreObject, Task, User } from '../../api/objects.ts'
 import { isRecord, specsEqual } from '../../api/specs/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
@@ -224,7 +224,7 @@ function exceptionValues(before: readonly string[], after: readonly string[]): V
 
 function flagsOf(object: StoreObject | undefined): readonly string[] {
   if (object?.kind !== 'stack') return []
-  const { networks, hosts, ports, folders, volumes = [] }: Stack['exceptions'] = object.exceptions
+  const { networks, hosts, ports, folders, volumes } = object.exceptions
   return Object.entries({ network: networks, host: hosts, port: ports, folder: folders, volume: volumes }).flatMap(
     ([flag, values]) => values.map((value) => `--${flag} ${value}`),
   )

@@ -105,9 +105,10 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
 function waiting(view: StoreView, service: Service, nowMs: number): Finding | undefined {
   const { id, updateStatus, updateProgress } = service
   const { Name = '' } = service.spec
-  const since = isUnderWay(updateStatus?.State) ? updateProgress?.waitsSince : undefined
-  const { what, timeoutMs, remedy } = WAITS[updateProgress?.waitsFor ?? 'node']
-  if (since === undefined || ageMs(parseTime(since), nowMs) < timeoutMs) return undefined
+  if (!isUnderWay(updateStatus?.State) || updateProgress?.waitsSince === undefined) return undefined
+  const { waitsSince: since, waitsFor } = updateProgress
+  const { what, timeoutMs, remedy } = WAITS[waitsFor]
+  if (ageMs(parseTime(since), nowMs) < timeoutMs) return undefined
   const task = newest(view.tasksOfService(id).filter(awaitsNode))
   const wait = task && what === WAITS.node.what ? startWait(view, task, nowMs) : undefined
   return {

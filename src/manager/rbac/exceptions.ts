@@ -40,7 +40,7 @@ export interface PortRange {
 }
 
 /** Each function returns the canonical form in which an exception is stored. */
-const SPELLINGS: { readonly [Kind in keyof Exceptions]-?: (text: string) => string } = {
+const SPELLINGS: { readonly [Kind in keyof Exceptions]: (text: string) => string } = {
   networks: (name) => {
     if (['host', 'bridge', 'none'].includes(name)) refuse('network', name, "it is the node's own")
     return /^[a-zA-Z0-9][\w-]{0,62}$/.test(name) ? name : refuse('network', name, 'must be the name of a network')
@@ -66,7 +66,7 @@ const SPELLINGS: { readonly [Kind in keyof Exceptions]-?: (text: string) => stri
 
 export const EXCEPTION_KINDS = Object.keys(NO_EXCEPTIONS) as readonly (keyof Exceptions)[]
 
-export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[]): Required<Exceptions> {
+export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[]): Exceptions {
   return {
     networks: make('networks'),
     hosts: make('hosts'),
@@ -79,7 +79,7 @@ export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[
 }
 
 /** @throws {CodedError} INVALID_PARAMETER */
-export function spelledExceptions(given: Partial<Exceptions>): Required<Exceptions> {
+export function spelledExceptions(given: Partial<Exceptions>): Exceptions {
   return mapExceptions((kind) => {
     const texts = given[kind] ?? []
     if (texts.length <= LIMITS.stackExceptions) return [...new Set(texts.map(SPELLINGS[kind]))].sort()

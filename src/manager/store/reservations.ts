@@ -60,7 +60,7 @@ export class Reservations {
 
 // Checks whether a task fits on a node when it takes over the resources of its slot's previous task (`Task.sharesRoom`). The store's sums
 // of reservations and its port claims cannot decide that, because they count each task separately. If no task shares resources, the results
-// equal those of the sums and claims, so managers of an older version decide the same.
+// equal those of the sums and claims, so stored log entries keep their results.
 
 /** The resources that other tasks on the node have reserved and that `task` cannot use. */
 export function reservedBeside(task: Task, tasksOfNode: readonly Task[]): Reserved {

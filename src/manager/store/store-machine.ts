@@ -9,6 +9,7 @@ import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type Checkpoint, decodeEntry, decodeObject, encodeObject } from './entry.ts'
 import type { Store } from './store.ts'
+import { storedForm } from './stored-forms.ts'
 import { MAX_CHANGES_PER_ENTRY, type TransactionResult } from './types.ts'
 
 /** Managers compare the hashes of their states after each entry whose index is a multiple of this number. */
@@ -142,7 +143,7 @@ async function* chunks(index: number, objects: readonly StoreObject[]): AsyncIte
   let some: Uint8Array[] = []
   let someBytes = 0
   for (const object of objects) {
-    const bytes = encodeObject(object)
+    const bytes = encodeObject(storedForm(object))
     if (some.length > 0 && (some.length >= OBJECTS_PER_CHUNK || someBytes + bytes.byteLength > CHUNK_BYTES)) {
       yield encode(some)
       some = []

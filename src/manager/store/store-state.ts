@@ -11,6 +11,7 @@ import { CidrTree } from '../../lib/ip/cidr-tree.ts'
 import { objectBytes } from './object-size.ts'
 import { Reservations } from './reservations.ts'
 import { GroupedObjects, LogTable, ObjectTable, type Table } from './sorted-objects.ts'
+import { storedForm } from './stored-forms.ts'
 
 type Tables = { readonly [K in ObjectKind]: Table<ObjectsByKind[K]> }
 type Groups = { readonly [K in ObjectKind]: GroupedObjects<ObjectsByKind[K]> }
@@ -120,7 +121,7 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
 
 function objectHash(object: StoreObject): bigint {
   // A digest as a string is faster than a Buffer, which needs its own allocation outside the heap.
-  return Buffer.from(digest('sha1', encodeTransient(object), 'binary'), 'binary').readBigUInt64LE(0)
+  return Buffer.from(digest('sha1', encodeTransient(storedForm(object)), 'binary'), 'binary').readBigUInt64LE(0)
 }
 
 /**

@@ -21,6 +21,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import { overlappingNetworks } from './lookup.ts'
 import { portInUse, reservationOf, reservedBeside } from './reservations.ts'
 import { StoreState } from './store-state.ts'
+import { currentForm } from './stored-forms.ts'
 import {
   auditRecordOf,
   type Change,
@@ -261,7 +262,7 @@ export class Store implements StoreView {
   *restoring(index: number, objects: Iterable<StoreObject>): Steps<void> {
     const next = new StoreState()
     for (const object of objects) {
-      next.put(next.sharing(object))
+      next.put(next.sharing(currentForm(object)))
       yield
     }
     const events = yield* differences(index, this.#state, next)
@@ -300,7 +301,7 @@ export class Store implements StoreView {
       return { code: 'EXISTS', message: `${object.kind} ${object.id} exists`, objectKind: object.kind, id: object.id }
     }
     const created = withMeta(object, { version: index, createdAt: object.meta.createdAt || time, updatedAt: time })
-    return this.#replace(index, undefined, this.#state.sharing(created), events)
+    return this.#replace(index, undefined, this.#state.sharing(currentForm(created)), events)
   }
 
   #update(
@@ -321,7 +322,7 @@ export class Store implements StoreView {
     const updated = withMeta(merged, { version: index, createdAt: old.meta.createdAt, updatedAt: time })
     if (old.kind === 'node' && updated.kind === 'node' && isDeepStrictEqual(old.spec, updated.spec))
       this.#specUnchangedSince.set(updated, this.specUnchangedSince(old))
-    return this.#replace(index, old, this.#state.sharing(updated, old), events, all)
+    return this.#replace(index, old, this.#state.sharing(currentForm(updated), old), events, all)
   }
 
   #remove(index: number, change: Extract<Change, { kind: 'remove' }>, events: StoreEvent[]): Refusal | undefined {
@@ -332,7 +333,7 @@ export class Store implements StoreView {
     }
     const user = this.#user(old)
     if (user) {
-      const message = `${old.kind} '${nameOf(old)}' is in use by service ${nameOf(user)}`
+      const message = `${old.kind} '${nameOrId(old)}' is in use by service ${nameOrId(user)}`
       return { code: 'IN_USE', message, objectKind: old.kind, id: old.id }
     }
     this.#state.delete(old)
@@ -384,7 +385,7 @@ export class Store implements StoreView {
       if (ownerId !== undefined && ownerId !== next.id && !givesUp(all, ownerId, claim.key)) {
         // A claim's owner normally has the same kind as `next`. The exception is addresses, which both services and tasks claim.
         const owner = this.get(next.kind, ownerId) ?? this.get('service', ownerId) ?? this.get('task', ownerId)!
-        const message = `${claim.what} is already in use by ${owner.kind} '${nameOf(owner)}' (${owner.id})`
+        const message = `${claim.what} is already in use by ${owner.kind} '${nameOrId(owner)}' (${owner.id})`
         return { code: claim.code, message, objectKind: next.kind, id: next.id }
       }
     }
@@ -416,7 +417,7 @@ export class Store implements StoreView {
     if (old?.kind === 'network' && old.allocated === next.allocated) return undefined
     const other = overlappingNetworks(this, subnetsOf(next)).find(({ id }) => id !== next.id)
     if (!other) return undefined
-    const message = `a subnet of network '${nameOf(next)}' overlaps with network '${nameOf(other)}' (${other.id})`
+    const message = `a subnet of network '${nameOrId(next)}' overlaps with network '${nameOrId(other)}' (${other.id})`
     return { code: 'ADDRESS_CONFLICT', message, objectKind: 'network', id: next.id }
   }
 
@@ -475,7 +476,7 @@ function withMeta(object: StoreObject, meta: StoreObject['meta']): StoreObject {
   return { ...object, meta }
 }
 
-function nameOf(object: StoreObject): string {
+function nameOrId(object: StoreObject): string {
   if ('name' in object) return object.name
   if (!('spec' in object) || object.kind === 'task') return object.id
   return ('Name' in object.spec && object.spec.Name) || object.id

@@ -71,7 +71,7 @@ function underWay(
   failures: readonly string[],
 ): UpdateAccount {
   const settings = currentUpdateSettings(service)
-  const { id, failedTaskIds, totalSlots, lastSlotDoneAt, waitsSince, waitsFor = 'node' } = service.updateProgress!
+  const { id, failedTaskIds, totalSlots, lastSlotDoneAt, waitsSince, waitsFor } = service.updateProgress!
   const made = tasks.filter((task) => task.origin?.updateId === id && isLive(task))
   const isPrepared = (task: Task): boolean => isBeforeTurn(task) && task.status.state === 'ready'
   const starting = made.filter((task) => compareTaskStates(task.status.state, 'running') < 0 && !isPrepared(task))

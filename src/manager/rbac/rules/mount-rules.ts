@@ -134,7 +134,7 @@ function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Vio
     : view.list('volume').filter((volume) => pattern.matches(volume.spec.Name))
   const services = pattern.isFixed ? view.servicesThatMayMount(pattern.prefix) : view.list('service')
   const namesakes = services.flatMap(usesOf).filter((use) => use.pattern?.overlaps(pattern))
-  const isAllowed = pattern.isFixed && exceptions.volumes?.includes(pattern.prefix) === true
+  const isAllowed = pattern.isFixed && exceptions.volumes.includes(pattern.prefix)
   const flag = pattern.isFixed && isVolumeName(pattern.prefix) ? `--volume ${pattern.prefix}` : undefined
   const isGiven = (volume: Volume): boolean => volumeOwner(view, volume) === stack
   const isOwn = (volume: Volume): boolean => stackIn(volume.spec) === stack || isGiven(volume)
@@ -146,7 +146,7 @@ function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Vio
   const isInvited = (other = ''): boolean =>
     pattern.isFixed &&
     records.some(isOwn) &&
-    view.byName('stack', other)?.exceptions.volumes?.includes(pattern.prefix) === true
+    view.byName('stack', other)?.exceptions.volumes.includes(pattern.prefix)
   const isAdmins = (one: AdminMount): boolean =>
     stackIn(one.spec) === stack &&
     (!one.mount.ReadOnly || mount.ReadOnly === true) &&
