@@ -16,9 +16,11 @@ import { hostPortsOf, NodeInfo, type Room } from '../placement/node-info.ts'
 import { removedWriterWait } from '../placement/removed-writers.ts'
 import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
+import { refusedNodeWait } from '../scheduler/refused-node-wait.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitsNode, newest } from '../tasks/slots.ts'
 import { arrivingTasks } from '../volumes/moves/targets.ts'
+import { isDataTakenOver } from '../volumes/placement/taken-over.ts'
 import { filtersWithVolumes } from '../volumes/placement/volume-filter.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 
@@ -40,6 +42,7 @@ export function placementOf(
   const whole = wholeView(view)
   if (!task || waitsFor(whole, whole.get('service', task.serviceId), nowMs)) return undefined
   if (removedWriterWait(whole, [storedObject(view, task)])) return undefined
+  if (refusedNodeWait(whole, task, { isDataTakenOver })) return undefined
   for (const other of aheadOf(whole, task)) map.keepFor(other)
   const filters = filtersWithVolumes(whole, storedObject(view, task))
   const nodes = task.nodeId ? waiting.flatMap(({ nodeId }) => map.get(nodeId) ?? []) : [...map.nodes()]

@@ -1,5 +1,6 @@
 // Sets a task to ORPHANED if its node will not report on it any more, because the node was removed or has been down for a day. This
-// releases the task's addresses and lets the history limit remove the task. The controller's keys are node ids.
+// releases the task's addresses and lets the history limit remove the task. A refused node keeps its tasks, because they are known to run.
+// The controller's keys are node ids.
 
 import type { Node, Task } from '../../api/objects.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -7,6 +8,7 @@ import { type Controller, type Decision, NOTHING, type ReconcileContext } from '
 import { packChanges } from '../loop/pack-changes.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { type Change, objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
+import { isRefused } from '../tasks/refused-node.ts'
 import { isDown, mayRun } from '../tasks/slots.ts'
 
 const ORPHANED_AFTER_MS = 24 * 60 * 60_000
@@ -35,7 +37,7 @@ export class OrphanController implements Controller {
     const node = view.get('node', nodeId)
     if (!node) return orphan(view.tasksOfNode(nodeId), 'Task belonged to a node that has been deleted', nowMs)
     const dueMs = endOfWatch(downSinceMs(node), ORPHANED_AFTER_MS, context)
-    if (node.status.state !== 'down' || Number.isNaN(dueMs)) return NOTHING
+    if (node.status.state !== 'down' || isRefused(node) || Number.isNaN(dueMs)) return NOTHING
     if (dueMs > nowMs) return { transactions: [], requeueAtMs: dueMs }
     return orphan(view.tasksOfNode(nodeId), 'Task belonged to a node that has been down for 24 hours', nowMs)
   }

@@ -18,8 +18,6 @@ export interface VolumeTies extends VolumePlacement {
   readonly slotsWithData: (view: StoreView, service: Service) => readonly number[]
   /** Whether a task on a drained node keeps running until its volumes have moved. */
   readonly leavesWithVolumes: (view: StoreView, task: Task) => boolean
-  /** Whether a task that returns from a silence has lost the data of its slot. */
-  readonly isDataTakenOver: (view: StoreView, task: Task) => boolean
   /** The name that selects this volume on the command line. */
   readonly volumeReference: (view: StoreView, volume: Volume) => string
 }

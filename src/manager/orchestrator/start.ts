@@ -7,6 +7,7 @@ import { hasRunBeside } from '../../api/tasks/write-beside.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWatch } from '../loop/waits.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { type HolderFacts, refusedHolder } from '../tasks/refused-node.ts'
 import { isPreparedStep, stopsServers } from '../tasks/server-gap.ts'
 import { awaitsNodeUntilMs } from '../tasks/silent-job.ts'
 import { dueMs, isDown, isLive, mayRun, type Slot } from '../tasks/slots.ts'
@@ -15,13 +16,11 @@ import { handOver, isDelayed } from './handover.ts'
 import type { ServicePlan } from './service-plan.ts'
 
 /** What decides whether a task may start. A `ServicePlan` has it. */
-export interface StartFacts extends Pick<ReconcileContext, 'nowMs' | 'stalls' | 'steadySinceMs'> {
-  node(nodeId: string): Node | undefined
-}
+export interface StartFacts extends HolderFacts, Pick<ReconcileContext, 'nowMs' | 'stalls' | 'steadySinceMs'> {}
 
 export interface PredecessorWait {
   /**
-   * - `silent-node`: a job's task may still be at work on a node that is down
+   * - `silent-node`: a job's task may still be at work on a node that is down, or a task with data on one that is refused
    * - `no-engine`: it writes to a mount, and its node has no engine to stop it
    * - `stopping`: it was told to stop, and has not ended yet
    */
@@ -89,6 +88,8 @@ export function predecessorWait(
   task: Task,
 ): PredecessorWait | undefined {
   const nodeOf = (nodeId: string): Node | undefined => facts.node(nodeId)
+  const holder = refusedHolder(facts, slotTasks)
+  if (holder) return { kind: 'silent-node', tasks: [holder], untilMs: undefined }
   const silent = slotTasks.filter((one) => awaitsNodeUntilMs([one], nodeOf, facts.nowMs) !== undefined)
   if (silent.length > 0)
     return { kind: 'silent-node', tasks: silent, untilMs: awaitsNodeUntilMs(silent, nodeOf, facts.nowMs) }

@@ -6,11 +6,12 @@ import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { writtenPlaces } from '../../api/mounts/written-places.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { isRefused } from '../tasks/refused-node.ts'
 import { isDown, mayRun } from '../tasks/slots.ts'
 import type { Waiting } from './dependencies.ts'
 
 /**
- * The wait ends when the old task has ended, or its node is down. A service that already writes to the place does not wait: it shared the
+ * The wait ends when the old task has ended, or its node is down without being refused. A service that already writes to the place does not wait: it shared the
  * place with the removed service, and does not replace it.
  * @param waiting the tasks of one service that need a node
  */
@@ -23,7 +24,7 @@ export function removedWriterWait(view: StoreView, waiting: readonly Task[]): Wa
   for (const other of wanted.size > 0 ? view.list('task') : []) {
     if (!mayRun(other) || view.get('service', other.serviceId)) continue
     const node = view.get('node', other.nodeId)
-    if (!node || isDown(node)) continue
+    if (!node || (isDown(node) && !isRefused(node))) continue
     const isLocal = (path: string): boolean => ['local', 'special'].includes(node.description.BindSources?.[path] ?? '')
     const place = [...wanted].find((own) =>
       placesOf(view, other).some((one) => overlaps(one, own) && !isLocal(one) && !isLocal(own)),

@@ -42,6 +42,7 @@ import { joinersOf, taskToJoin } from '../tasks/pods.ts'
 import { hasEnded, isLive } from '../tasks/slots.ts'
 import { joinersFilter } from './joiner-needs.ts'
 import { leavePending } from './leave-pending.ts'
+import { refusedNodeWait } from './refused-node-wait.ts'
 import type { NodeTest, VolumePlacement } from './volume-placement.ts'
 
 /** Maximum number of tasks that a pass places one by one. It is lower, because each such placement reads all nodes of the service. */
@@ -95,11 +96,17 @@ export class PlacementPass {
     const arriving = tasks.some(mayKeepRoom) ? this.#volumes.arrivingTasks(this.#view, []) : []
     const kept = stoppedForMoves(this.#view, arriving).filter((task) => this.#map.keepFor(task))
     for (const task of tasks) if (task.nodeId) this.#confirm(task)
-    const free = tasks.filter((task) => !task.nodeId)
+    const free = tasks.filter((task) => !task.nodeId && !this.#waitsForRefusedNode(task))
     for (const [, group] of groupBy(free, (task) => task.specVersion)) this.#place(group)
     for (const { id, nodeId } of kept)
       if (this.proposed.get(id)?.nodeId !== nodeId) this.#map.confirm(id, nodeId, this.#view)
     if (kept.length > 0 && this.unplaced) this.#requeueIn(KEPT_ROOM_POLL_MS)
+  }
+
+  #waitsForRefusedNode(task: Task): boolean {
+    const text = refusedNodeWait(this.#view, task, this.#volumes)
+    if (text !== undefined) this.#leave(task, text, true, { For: 'volume' })
+    return text !== undefined
   }
 
   /** Checks whether a global service's task can run on its node, which the orchestrator has already chosen. */

@@ -21,6 +21,8 @@ export interface VolumePlacement {
   readonly bindVolumes: (view: StoreView, task: Task, nodeId: string, context: ReconcileContext) => Binding
   /** The changes that give a waiting task's slot a claim on the existing data that it waits for. */
   readonly claimFoundData: (view: StoreView, task: Task) => Pick<Binding, 'changes' | 'places'>
+  /** Whether a task on a silent node has lost the data of its slot. */
+  readonly isDataTakenOver: (view: StoreView, task: Task) => boolean
   /** Tells the user why a task waits for the volume. */
   readonly waitText: (view: StoreView, volume: Volume, refusal: HomeRefusal, nowMs: number) => string
   /** Tells the user why the task's volumes, which are on different nodes, cannot come together; undefined if that is not so. */

@@ -10,6 +10,7 @@ import type { Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
+import { isRefused } from './refused-node.ts'
 import { mountsOnData } from './server-steps.ts'
 import { serviceRole } from './service-role.ts'
 import { hasEnded, isDown, isLive, isOlder, isStarting, mayRun, newest } from './slots.ts'
@@ -49,7 +50,8 @@ export class ServerGap {
     return this.rivalsOf(step).find((other) => {
       if (other.serverStep) return this.#claimsData(other) && (other.desiredState !== 'ready' || isOlder(other, step))
       if (isLive(other)) return other.desiredState !== 'ready'
-      return mayRun(other) && !isDown(this.#view.get('node', other.nodeId))
+      const node = this.#view.get('node', other.nodeId)
+      return mayRun(other) && (!isDown(node) || isRefused(node))
     })
   }
 

@@ -11,6 +11,7 @@ import { endOfWait } from '../loop/waits.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
 import { serversOf } from '../tasks/database-folder.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
+import { isRefused } from '../tasks/refused-node.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
@@ -173,7 +174,8 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   const { toNodeId, cause, phase } = move
   const source = view.get('node', group[0].nodeId)
   const target = view.get('node', toNodeId)
-  if (cause === 'failover' && !isDown(source) && group.every(({ presence }) => presence !== 'missing'))
+  const isBack = !isDown(source) || isRefused(source)
+  if (cause === 'failover' && isBack && group.every(({ presence }) => presence !== 'missing'))
     return 'the node with the volume has returned'
   if (cause === 'failover' && group.some((volume) => isContested(view, volume))) return 'other data may be newer'
   const awaitsTurn = phase === 'stopping' && tasksMounting(view, group[0].nodeId, namesOf(group)).some(isWaitingToLeave)

@@ -1,6 +1,7 @@
 // `swarmctl why` for a node: why it gets no (more) tasks, what it lacks, which waiting tasks it cannot take, and which
 // tasks were last placed on it or left it.
 
+import { OLDEST_VERSION } from '../../../api/cluster/oldest-version.ts'
 import { pressureText } from '../../../api/nodes/disk-pressure.ts'
 import { isAttachment } from '../../../api/object-facts.ts'
 import type { Node, Task } from '../../../api/objects.ts'
@@ -17,6 +18,7 @@ import { pathProblems } from '../../problems/paths.ts'
 import { storedObject, wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isSpared } from '../../tasks/missing-node.ts'
+import { isRefused } from '../../tasks/refused-node.ts'
 import { awaitsNode, hasEnded, isRunning } from '../../tasks/slots.ts'
 import { strandedLines } from '../../volumes/advice/problems.ts'
 import { filtersWithVolumes } from '../../volumes/placement/volume-filter.ts'
@@ -62,7 +64,10 @@ function nowText(node: Node, tasks: readonly Task[]): string {
 function availability(node: Node, tasks: readonly Task[]): readonly string[] {
   const { state } = node.status
   const lines: string[] = []
-  if (state === 'down') {
+  if (isRefused(node)) {
+    const remedy = `upgrade its swarmd to ${OLDEST_VERSION} or later`
+    lines.push(`it is refused, but its containers keep running, so its tasks with data get no successor: ${remedy}`)
+  } else if (state === 'down') {
     const since = node.downSince ? ` since ${node.downSince}` : ''
     const what = runsNothing(node.description) ? 'runs no containers' : 'sends no heartbeats'
     lines.push(`it ${what}${since}: its tasks are replaced elsewhere, and it gets no new ones`)

@@ -27,6 +27,7 @@ import {
 } from '../../tasks/bind-data.ts'
 import { nodeMeets, type StoredConstraint, serviceConstraints, taskConstraints } from '../../tasks/constraint.ts'
 import { mayHaveDatabase, serversNeeding } from '../../tasks/database-folder.ts'
+import { isRefused } from '../../tasks/refused-node.ts'
 import { withPresentRole } from '../../tasks/service-role.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isDown, isRunning } from '../../tasks/slots.ts'
@@ -73,7 +74,8 @@ export class BindKeeper implements Controller {
     for (const volume of view.volumesOfService(name).filter(({ spec }) => isFolder(spec.Name))) {
       const node = view.get('node', volume.nodeId)
       const state = node?.description.BindSources?.[pathOfFolder(volume.spec.Name)]
-      const dueMs = node && isDown(node) ? endOfWait(parseTime(node.downSince), BIND_WAIT_MS, context.nowMs) : Infinity
+      const isLost = node && isDown(node) && !isRefused(node)
+      const dueMs = isLost ? endOfWait(parseTime(node.downSince), BIND_WAIT_MS, context.nowMs) : Infinity
       for (const claim of volume.slots.filter((one) => one.service === name)) {
         if (state === 'network' || state === 'special') edits.forget(volume, claim)
         else if (isTied(view, volume, claim) || isAwaited(view, volume, claim)) continue

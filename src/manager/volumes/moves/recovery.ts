@@ -9,6 +9,7 @@ import { parseTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import { ageMs, endOfWatch, isFromTheFuture } from '../../loop/waits.ts'
 import type { StoreView } from '../../store/types.ts'
+import { isRefused } from '../../tasks/refused-node.ts'
 import { replicas } from '../../tasks/service-settings.ts'
 import { fencedWithinMs } from '../claims/fence.ts'
 import { slotsWithData } from '../claims/seniority.ts'
@@ -53,6 +54,7 @@ export function takeoverOf(
   const [{ nodeId, awaits }] = group
   const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
   if (copies === 0 || waitMs === Infinity || awaits || !group.some((volume) => isWanted(view, volume))) return never('')
+  if (!isRemoved && isRefused(view.get('node', nodeId))) return never('its refused node may still write to it')
   if (group.some((volume) => isContested(view, volume))) return never('other data may be newer')
   const inDoubt = [...awaitedNodes(view).map(({ id }) => id), ...group.flatMap((volume) => nodesInDoubt(view, volume))]
   const silent = inDoubt.find((id) => id !== nodeId)
