@@ -4,7 +4,7 @@
 
 import type { AttachmentRequest } from '../api/messages/dispatcher.ts'
 import type { Network, Task } from '../api/objects.ts'
-import { errorCode, errorMessage } from '../lib/errors.ts'
+import { errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import type { AttachedContainer } from '../worker/docker/attachments-in-use.ts'
 import type { ContainerNetworks, NetworkNeeds } from '../worker/docker/task-networks.ts'
@@ -38,8 +38,6 @@ export class ContainerAttachments implements AttachmentAccess {
   readonly #options: ContainerAttachmentsOptions
   /** ids of attachments whose container is still being created */
   readonly #pending = new Set<string>()
-  /** by attachment id: a container name that a leader of an older version has refused to record; such a name is not sent again */
-  readonly #refused = new Map<string, string>()
   /** by attachment id: whether the leader has recorded the container as stopped; no entry if that is unknown */
   readonly #told = new Map<string, boolean>()
   /** ids of containers that the engine is about to start */
@@ -67,7 +65,6 @@ export class ContainerAttachments implements AttachmentAccess {
    */
   async detach(attachmentId: string): Promise<void> {
     this.#pending.delete(attachmentId)
-    this.#refused.delete(attachmentId)
     this.#told.delete(attachmentId)
     await this.#options.agent.detach(attachmentId).catch((error: unknown) => {
       this.#options.log.debug(
@@ -112,7 +109,7 @@ export class ContainerAttachments implements AttachmentAccess {
 
   /**
    * Sends the state of all containers to the leader again. Call this in each new session: containers may have changed while no manager
-   * answered, and the previous leader may have been too old to record that a container has stopped.
+   * answered.
    */
   resendStates(): void {
     this.#told.clear()
@@ -154,7 +151,7 @@ export class ContainerAttachments implements AttachmentAccess {
   }
 
   #isStale({ id, spec, attachments: [given] }: Task, container: AttachedContainer): boolean {
-    if (!given || container.name === '' || this.#refused.get(id) === container.name) return false
+    if (!given || container.name === '') return false
     const hasNames =
       spec.NetworkAttachmentSpec?.ContainerID === container.name && given.aliases.includes(shortIdOf(container))
     return !hasNames || this.#told.get(id) !== container.isStopped
@@ -167,7 +164,6 @@ export class ContainerAttachments implements AttachmentAccess {
       await this.#options.agent.attach(renaming(attachment, container))
       this.#told.set(attachment.id, container.isStopped)
     } catch (error) {
-      if (errorCode(error) === 'NO_ADDRESS') this.#refused.set(attachment.id, container.name)
       this.#options.log.debug(
         { attachmentId: attachment.id, reason: errorMessage(error) },
         'could not update a network attachment',

@@ -90,7 +90,7 @@ function linkedSource(relayed: ImageSource, route: ImageRoute): ImageSource {
   return {
     ...relayed,
     contents: () => {
-      // If the command fails, the leader reads the image itself: an older node lacks the command, and a listing may be too large to send.
+      // If the command fails, the leader reads the image itself: a listing may be too large to send.
       read ??= commands
         .call(nodeIds[0], { kind: 'list-image', name }, signal)
         .then((text) => listedContents(String(text), relayed.image.id), relayed.contents)

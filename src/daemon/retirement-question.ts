@@ -1,5 +1,5 @@
 // `/retirement` on the control port: before a worker leaves the cluster, it asks whether services still need the volumes on it. Any manager
-// with a current store can answer, so the worker need not know the leader, and only one manager must be new enough to know the path.
+// with a current store can answer, so the worker need not know the leader.
 
 import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { TransferJson } from '../api/volumes/json.ts'
@@ -58,7 +58,6 @@ export async function askRetirement(
   managers: readonly ManagerAddress[],
   whose: 'any' | 'leader' = 'any',
 ): Promise<readonly BlockerJson[]> {
-  let isOld = false
   const ask = async ({ address, nodeId }: ManagerAddress): Promise<readonly BlockerJson[]> => {
     const target = { address, ...(nodeId ? { nodeId } : {}) }
     const { status, message } = await client.request(target, { method: 'GET', path: PATH, timeoutMs: ANSWER_MS })
@@ -70,13 +69,12 @@ export async function askRetirement(
     }
     if (status === 200 && Array.isArray(holds) && (whose === 'any' || isLeader)) return holds
     if (status === 403 && reason === 'removed') return []
-    isOld ||= status === 404
     throw new CodedError('NO_MANAGER', `${address} answered with status ${status}`)
   }
   try {
     return await Promise.any(managers.map(ask))
   } catch (cause) {
-    const why = isOld ? 'the swarmd of the managers is too old to say' : 'no manager that has a leader answers'
-    throw new CodedError('NO_MANAGER', `it may still be needed here: ${why}`, { retryable: true, cause })
+    const message = 'it may still be needed here: no manager that has a leader answers'
+    throw new CodedError('NO_MANAGER', message, { retryable: true, cause })
   }
 }

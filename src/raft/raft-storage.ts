@@ -419,10 +419,10 @@ export class RaftStorage {
   }
 
   /** Deletes `count` records in several batches. The deletions are not synced: if a crash undoes them, recovery repeats them. */
-  async #deleteInSlices(count: number, keyOf: (offset: number) => string): Promise<void> {
+  async #deleteInSlices(count: number, keyAt: (offset: number) => string): Promise<void> {
     for (let start = 0; start < count; start += DELETE_SLICE) {
       const length = Math.min(DELETE_SLICE, count - start)
-      const keys = Array.from({ length }, (_, offset) => keyOf(start + offset))
+      const keys = Array.from({ length }, (_, offset) => keyAt(start + offset))
       await this.#records.write(deletions(keys), { sync: false })
     }
   }

@@ -1,6 +1,5 @@
-// Turns the access labels of older versions into admin users, as soon as every manager understands users.
+// Turns the access labels that versions without users have stored into admin users.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { ACCESS_LABEL_PREFIX, labelledUsers } from '../../api/rbac/remote-access.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
 import { newUser, relabelled } from '../rbac/users.ts'
@@ -40,9 +39,7 @@ export class AccessConversion implements Controller {
 }
 
 function dueLabels(view: StoreView): readonly string[] {
-  const cluster = view.cluster()
-  if (!hasFeature(cluster, 'rbac')) return []
-  return Object.keys(cluster?.spec.Labels ?? {})
+  return Object.keys(view.cluster()?.spec.Labels ?? {})
     .filter((label) => label.startsWith(ACCESS_LABEL_PREFIX))
     .sort()
 }

@@ -1,6 +1,5 @@
 // Moves the cluster through the stages of encryption (api/networks/cluster-encryption.ts), one step at a time, towards what its setting asks for.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import { ENCRYPTION_STAGES, type EncryptionJson, WIREGUARD_PORTS_TEXT } from '../../api/networks/cluster-encryption.ts'
 import type { Cluster, Node } from '../../api/objects.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
@@ -45,14 +44,13 @@ export function encryptionObstacles(view: StoreView): readonly EncryptionObstacl
 function hasCaughtUp(cluster: Cluster, { dataPath }: Node): boolean {
   if (!dataPath?.port) return true
   const reported = dataPath.encryption?.stage ?? 'off'
-  // An older version never leaves `off`, and must not keep the cluster from returning there.
+  // A node that has not left `off` yet need not do so for the cluster to return there.
   const mayStayOff = cluster.encryption === 'handshakes' && !isWanted(cluster)
   return reported === (cluster.encryption ?? 'off') || (mayStayOff && reported === 'off')
 }
 
-function faultOf(view: StoreView, { status, olderLevel = LEVELS.encryption, dataPath }: Node): string | undefined {
+function faultOf(view: StoreView, { status, dataPath }: Node): string | undefined {
   if (status.state !== 'ready') return status.state === 'down' ? 'is down' : 'is not ready'
-  if (olderLevel < LEVELS.encryption) return 'runs an older swarmd: upgrade it'
   if (!dataPath?.port) return undefined
   if (dataPath.encryptionKeys.length === 0) return `cannot encrypt: ${dataPath.encryptionProblem}`
   const others = (dataPath.encryption?.unreached ?? []).flatMap((id) => view.get('node', id) ?? [])
@@ -99,9 +97,7 @@ export class EncryptionStages implements Controller {
 
   reconcile(view: StoreView): Decision {
     const cluster = view.cluster()
-    // An older version stores any label, so the setting may be older than the level that gives it a meaning.
-    if (!cluster || cluster.featureLevel < LEVELS.encryption) return NOTHING
-    if (directionOf(cluster) === 0 || encryptionObstacles(view).length > 0) return NOTHING
+    if (!cluster || directionOf(cluster) === 0 || encryptionObstacles(view).length > 0) return NOTHING
     const { encryption: before = 'off', ...rest } = cluster
     const stage = ENCRYPTION_STAGES[ENCRYPTION_STAGES.indexOf(before) + directionOf(cluster)]!
     return {

@@ -2,7 +2,6 @@
 
 import type { RunFailure, VolumeBackup } from '../../api/backups/records.ts'
 import type { Recovery } from '../../api/backups/recovery.ts'
-import { hasFeature } from '../../api/feature-levels.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Repository, Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
@@ -153,7 +152,6 @@ function unfinished(
 export function backupHints(view: StoreView, stacks: readonly string[] | undefined): readonly HintJson[] {
   const whole = wholeView(view)
   const repository = repositoryOf(whole)
-  if (!hasFeature(whole.cluster(), 'backups')) return []
   if (repository?.recovery?.isRehearsal) return [rehearsalHint(repository.recovery)]
   const isAsked = (stack: string): boolean => stacks?.includes(stack) ?? true
   const volumes = view

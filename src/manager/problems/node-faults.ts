@@ -63,9 +63,8 @@ export function nodeFaults(view: StoreView, nowMs: number): readonly ProblemJson
 
 function engine({ id, spec, description }: Node, _nowMs: number, view: StoreView): Fault | undefined {
   const isDrained = spec.Availability === 'drain'
-  // A drained node's engine fault matters only while tasks remain there. For an older worker, which reports no `EngineOutage`, it is
-  // unknown whether any remain.
-  const holdsDrain = isDrained && description.EngineOutage !== undefined && wholeView(view).tasksOfNode(id).some(mayRun)
+  // A drained node's engine fault matters only while tasks remain there.
+  const holdsDrain = isDrained && wholeView(view).tasksOfNode(id).some(mayRun)
   if (!description.EngineProblem || (isDrained && !holdsDrain)) return undefined
   return {
     Kind: 'node-fault',
@@ -219,7 +218,7 @@ export function memoryProblems(view: StoreView, nowMs: number): readonly Problem
 
 /**
  * Reports a node that is out of memory; a task that reaches its own limit does not count. The tasks' statuses are checked besides the
- * node's report, because a node may be too old to report a shortage, or unable to read its kernel's log.
+ * node's report, because a node may be unable to read its kernel's log.
  */
 export function memoryShortage(view: StoreView, { id, description }: Node, nowMs: number): Finding | undefined {
   const reported = description.MemoryShortage

@@ -22,7 +22,7 @@ export function proxyHints(view: StoreView): readonly HintJson[] {
   return [
     {
       Summary: `the proxy's image ${image} has known faults in ${protocols.join(', ')}, which need no login`,
-      Advice: `Choose an image of Caddy 2.11.3 or later, built with Go ${fixedGo} or later. If it fails, it is rolled back. Caddy 2.11.8 and later need swarmd 0.7.0 on every node.`,
+      Advice: `Choose an image of Caddy 2.11.3 or later, built with Go ${fixedGo} or later. If it fails, it is rolled back.`,
       Command: command('swarm', 'update', '--label-add', `${PROXY.image.label}=IMAGE`),
     },
   ]

@@ -67,7 +67,7 @@ function closedPortOf(view: StoreView, { id, spec }: Service): ClosedPort | unde
   const serving = published.length > 0 ? view.tasksOfService(id).filter(serves) : []
   const closed = published.flatMap((port): readonly ClosedPort[] => {
     const task = serving.find(({ status }) => status.missedPorts?.includes(port))
-    // Ask where the tasks listen, because those that follow the first no longer wait for the port. An older worker does not tell.
+    // Ask where the tasks listen, because those that follow the first no longer wait for the port. A stored status may not tell.
     const lacksPort = ({ status }: Task): boolean => status.listeningPorts?.includes(port) === false
     return task ? [{ task, isEverywhere: serving.every(lacksPort) }] : []
   })
