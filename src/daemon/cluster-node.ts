@@ -135,6 +135,8 @@ export class ClusterNode {
       ...options,
       identity: this.#identity,
       managers: () => this.managers.filter((manager) => manager.nodeId !== this.nodeId),
+      sessionLeaderId: () => this.#agent.connectedTo?.nodeId,
+      registered: this.registered,
       requestRenewal: () => this.#renewer.requestRenewal(),
       onBackupProblem: () => this.#agent.refreshDescription(),
     })
@@ -308,6 +310,11 @@ export class ClusterNode {
     return this.managerRole.damage
   }
 
+  /** While the leader is too old for this node: a text for users with the ways out. */
+  get oldLeader(): string | undefined {
+    return this.#agent.oldLeader
+  }
+
   /** Addresses of managers. The manager that this node is connected to comes first. */
   get managers(): readonly ManagerAddress[] {
     const first = this.#agent.connectedTo ?? this.#rejoin.target
@@ -322,8 +329,12 @@ export class ClusterNode {
   }
 
   nodeStatus(): NodeStatusJson {
+    const newerLeader = this.oldLeader && `a newer leader: ${this.oldLeader}`
     const WaitsFor =
-      this.managerWaitsFor ?? this.#storage.awaited ?? (this.#hasEngineAnswered ? undefined : 'its Docker Engine')
+      newerLeader ??
+      this.managerWaitsFor ??
+      this.#storage.awaited ??
+      (this.#hasEngineAnswered ? undefined : 'its Docker Engine')
     return { ...this.#agent.nodeStatus(), ...(WaitsFor && { WaitsFor }) }
   }
 
@@ -489,11 +500,9 @@ export class ClusterNode {
    * Whether this node trusts exactly the cluster's current root certificates, and its own certificate comes from the
    * root that the cluster uses now.
    */
-  #hasTrust({ rootDigest: digest, trust }: ClusterMessage): boolean {
+  #hasTrust({ trust }: ClusterMessage): boolean {
+    const { issuer, roots } = trust!
     const own = this.#identity.value.rootsPem.map(rootDigest)
-    // Managers of older versions send only the digest of one root.
-    if (!trust) return digest === '' || own.includes(digest)
-    const { issuer, roots } = trust
     return rootDigest(this.#identity.parsed.issuerPem) === issuer && own.join() === roots.join()
   }
 

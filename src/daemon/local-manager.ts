@@ -22,6 +22,7 @@ import { ConsensusMember } from '../manager/consensus-member.ts'
 import type { SecretDrivers } from '../manager/dispatcher/secret-request.ts'
 import { Manager } from '../manager/manager.ts'
 import { nodeOfRaftId } from '../manager/membership/node-of-raft-id.ts'
+import { PeerFloor } from '../manager/membership/peer-floor.ts'
 import { OWN_FEATURE_LEVEL } from '../manager/store/own-level.ts'
 import { ConnectionRaftTransport, RAFT_PATH, RAFT_SNAPSHOT_PATH } from '../raft/connection-raft-transport.ts'
 import { stateLost } from '../raft/damage.ts'
@@ -63,6 +64,8 @@ export interface LocalManagerOptions {
   readonly secretDrivers: SecretDrivers
   /** addresses of the other managers, the most likely leader first */
   readonly managers: () => readonly ManagerAddress[]
+  /** see `PeerFloorOptions` */
+  readonly sessionLeaderId: () => string | undefined
   /** called when scheduled backups begin to fail, fail for another reason, or work again */
   readonly onBackupProblem: () => void
   /** called when another manager has become the leader, or no leader is known any more */
@@ -98,6 +101,7 @@ export class LocalManager {
       random,
       log,
       nodeIdOf: nodeOfRaftId,
+      levels: new PeerFloor({ ...options, featureLevel: OWN_FEATURE_LEVEL, view: () => this.manager.store }),
     })
     this.manager = new Manager({
       nodeId: identity.value.nodeId,

@@ -6,7 +6,7 @@ import { mkdir } from 'node:fs/promises'
 import type { BackupState } from '../api/kinds/backup-archive.ts'
 import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { SwarmSpec } from '../api/spec.ts'
-import { Scope } from '../lib/async/scope.ts'
+import { Scope, unlessAborted } from '../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import { isDiskFull } from '../lib/leveldb/level-file.ts'
 import { PeerClient } from '../lib/net/tls-request.ts'
@@ -38,6 +38,10 @@ export interface ManagerRoleOptions extends Machine {
   readonly membershipFile: MembershipFile
   /** addresses of the other managers, the most likely leader first */
   readonly managers: () => readonly ManagerAddress[]
+  /** see `PeerFloorOptions` */
+  readonly sessionLeaderId: () => string | undefined
+  /** Resolves when a leader has accepted this node's first session. */
+  readonly registered: Promise<void>
   readonly requestRenewal: () => void
   /** called when scheduled backups begin to fail, fail for another reason, or work again */
   readonly onBackupProblem: () => void
@@ -290,7 +294,9 @@ export class ManagerRole {
    *   because they will soon make it a worker again
    */
   async #joinConsensus(local: LocalManager, signal: AbortSignal): Promise<void> {
-    const { log } = this.#options
+    const { registered, log } = this.#options
+    // Only the session shows that the leader is new enough. An older one would gain a voter that ignores it, and might lose its quorum.
+    await unlessAborted(registered, signal)
     try {
       await local.member.join(signal)
     } catch (error) {

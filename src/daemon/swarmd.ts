@@ -397,8 +397,9 @@ export class Swarmd {
           () => node.manager?.isLeader === true && node.managerRole.keysMatchAutolock,
           INIT_TIMEOUT_MS,
         )
-      else await this.#runner.waitUntil(() => how.role === 'worker' || node.manager !== undefined, JOIN_TIMEOUT_MS)
+      else await this.#runner.waitUntil(() => hasJoined(node, how.role), JOIN_TIMEOUT_MS)
       await Promise.race([node.registered, sleep(this.#options.clock, REGISTER_TIMEOUT_MS)])
+      refuseOldLeader(node)
     } catch (error) {
       const continuesInBackground = 'role' in how && errorCode(error) === 'JOIN_TIMEOUT'
       await (continuesInBackground ? retire() : this.#forget(earlier.putBack))
@@ -461,6 +462,17 @@ export class Swarmd {
       log.warn({ reason: errorMessage(error) }, 'could not leave the consensus group; leaving the swarm without it')
     }
   }
+}
+
+/** @throws {CodedError} as `refuseOldLeader` */
+function hasJoined(node: ClusterNode, role: 'manager' | 'worker'): boolean {
+  refuseOldLeader(node)
+  return role === 'worker' || node.manager !== undefined
+}
+
+/** @throws {CodedError} FAILED_PRECONDITION */
+function refuseOldLeader({ oldLeader }: ClusterNode): void {
+  if (oldLeader) throw new CodedError('FAILED_PRECONDITION', oldLeader)
 }
 
 function missingFile(path: string): CodedError {

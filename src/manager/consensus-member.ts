@@ -2,12 +2,14 @@
 // leadership, and leaving. After several seconds without a leader, the manager asks the others whether it is still a
 // member. The caller provides the transport: HTTPS in swarmd, the simulated network in the simulator.
 
+import { TWO_WAYS } from '../api/cluster/oldest-version.ts'
+import { OLDEST_LEVEL } from '../api/feature-levels.ts'
 import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import { CodedError, errorCode, errorMessage } from '../lib/errors.ts'
 import type { Log } from '../lib/log.ts'
 import { type Clock, sleep } from '../lib/time/clock.ts'
 import type { Manager } from './manager.ts'
-import { levelToRecord } from './membership/feature-level.ts'
+import { storedLevel } from './membership/feature-level.ts'
 import type { MemberRequest } from './membership/raft-members.ts'
 
 /** `add` joins the consensus, `refresh` reports the address and feature level, `leave` leaves the cluster. */
@@ -66,6 +68,7 @@ const HAND_OVER_TIMEOUT_MS = 3_000
 export class ConsensusMember {
   readonly #options: ConsensusMemberOptions
   #joined: boolean
+  #hasWarned = false
 
   constructor(options: ConsensusMemberOptions) {
     this.#options = options
@@ -129,10 +132,11 @@ export class ConsensusMember {
    * It also reports again if its record is outdated.
    */
   async #watch(signal: AbortSignal): Promise<void> {
-    const { manager, managers } = this.#options
+    const { manager, managers, clock } = this.#options
     for (let wasLeaderless = false; !signal.aborted; ) {
-      await this.#untilNextCheck(signal)
+      await sleep(clock, LEADERLESS_CHECK_MS, signal)
       const status = manager.status()
+      if (manager.leader() && !manager.isLeader) this.#warnOfOldLevel()
       const leaderless = this.#joined && status !== undefined && status.leader === undefined
       const isOutdated = this.#joined && status?.leader !== undefined && this.#hasOutdatedRecord()
       if ((leaderless && wasLeaderless) || isOutdated) await this.#ask('refresh', signal, managers().length + 1)
@@ -140,28 +144,21 @@ export class ConsensusMember {
     }
   }
 
-  /** At the start, the store may have lacked the entry with another address. The level to record changes with a pin. */
+  /** At the start, the store may have lacked the entry with another address or level. */
   #hasOutdatedRecord(): boolean {
     const { manager, address, featureLevel } = this.#options
     const stored = manager.store.get('node', manager.nodeId)?.manager
-    if (!stored) return false
-    if (stored.address !== address) return true
-    const level = levelToRecord(manager.store.cluster(), featureLevel)
-    // An older leader would not lower the stored level, however often a follower asked.
-    return manager.isLeader ? stored.featureLevel !== level : stored.featureLevel < level
+    return stored !== undefined && (stored.address !== address || stored.featureLevel !== featureLevel)
   }
 
-  /** Returns early at the end of a pin, because a user may need a new feature right after `cluster upgrade --finish`. */
-  async #untilNextCheck(signal: AbortSignal): Promise<void> {
-    const { manager, featureLevel, clock } = this.#options
-    const toRecord = (): number => levelToRecord(manager.store.cluster(), featureLevel)
-    const before = toRecord()
-    const pinEnded = new AbortController()
-    const unsubscribe = manager.store.subscribe(() => {
-      if (toRecord() > before) pinEnded.abort()
-    })
-    await sleep(clock, LEADERLESS_CHECK_MS, signal, pinEnded.signal)
-    unsubscribe()
+  /** Only a leader of 0.9.0 leaves the level below the floor. This manager can follow it, but ends the way back as soon as it leads. */
+  #warnOfOldLevel(): void {
+    const { manager, log } = this.#options
+    const cluster = manager.store.cluster()
+    if (this.#hasWarned || !cluster || storedLevel(cluster) >= OLDEST_LEVEL) return
+    this.#hasWarned = true
+    const reason = `once this manager leads, the level is ${OLDEST_LEVEL}, and older nodes are refused. ${TWO_WAYS}`
+    log.warn({ featureLevel: storedLevel(cluster), reason }, "the cluster's feature level is too low for this version")
   }
 
   async #ask(what: MemberCall, signal: AbortSignal, maxAttempts = Number.POSITIVE_INFINITY): Promise<void> {

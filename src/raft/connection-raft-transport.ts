@@ -48,6 +48,15 @@ const DEFAULT_TRANSPORT_LIMITS: TransportLimits = {
   snapshotIdleTimeoutMs: 20_000,
 }
 
+/** Decides with which members this one exchanges messages, by the level that each announces when it dials. */
+export interface PeerLevels {
+  readonly own: number
+  /** Asked for every message. @param announced undefined if the member has announced none, or has not dialed yet */
+  admits(member: RaftId, announced: number | undefined): boolean
+  /** Called when a message of a member that is not admitted has been dropped. */
+  ignored(member: RaftId): void
+}
+
 export interface ConnectionRaftTransportOptions {
   readonly id: RaftId
   /** where this member listens now; default: its address in the configuration */
@@ -59,6 +68,8 @@ export interface ConnectionRaftTransportOptions {
   readonly limits?: Partial<TransportLimits>
   /** returns the node id that the member's certificate must contain; undefined if it is not known */
   readonly nodeIdOf?: (member: RaftId) => string | undefined
+  /** undefined: every member is admitted */
+  readonly levels?: PeerLevels
 }
 
 interface Incoming {
@@ -83,6 +94,7 @@ export class ConnectionRaftTransport implements RaftTransport {
   /** The peers whose announced address is not used now, because the configuration has replaced it since, or because it has failed. */
   readonly #doubted = new Set<RaftId>()
   readonly #removed = new Set<RaftId>()
+  readonly #announced = new Map<RaftId, number | undefined>()
   #handlers: TransportHandlers | undefined
 
   constructor(options: ConnectionRaftTransportOptions) {
@@ -120,7 +132,12 @@ export class ConnectionRaftTransport implements RaftTransport {
 
   send(to: RaftId, messages: readonly Message[]): void {
     if (this.#links.get(to)?.isFailing) this.#tryOtherAddress(to)
-    this.#link(to)?.send(messages)
+    // The link is dialed even without messages, because its hello tells the peer this member's level.
+    this.#link(to)?.send(this.#admits(to) ? messages : [])
+  }
+
+  #admits(id: RaftId): boolean {
+    return this.#options.levels?.admits(id, this.#announced.get(id)) ?? true
   }
 
   /**
@@ -135,6 +152,7 @@ export class ConnectionRaftTransport implements RaftTransport {
   async sendSnapshot(message: SnapshotMessage, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     const address = this.#addressOf(message.to)
     if (address === undefined) throw snapshotFailed(`${message.to} has no address`)
+    if (!this.#admits(message.to)) throw snapshotFailed(`${message.to} is not admitted`)
     const either = AbortSignal.any([signal, this.#abort.signal])
     let connection: Connection
     try {
@@ -222,6 +240,11 @@ export class ConnectionRaftTransport implements RaftTransport {
       this.#close(incoming, CLOSE_REMOVED, 'removed from the cluster')
       return undefined
     }
+    this.#announced.set(frame.from, frame.level)
+    if (incoming.snapshot && !this.#admits(frame.from)) {
+      this.#close(incoming, CLOSE_FORMAT, 'not admitted')
+      return undefined
+    }
     // A peer keeps at most one connection for messages and one for a snapshot. So an older connection of the same kind is closed: the peer
     // no longer uses it.
     for (const other of this.#incoming)
@@ -231,6 +254,8 @@ export class ConnectionRaftTransport implements RaftTransport {
     this.#doubted.delete(frame.from)
     this.#closeOutdatedLinks()
     this.#links.get(frame.from)?.wake()
+    // The peer may hold its messages back until it knows this member's level.
+    if (frame.level !== undefined && !this.#links.has(frame.from)) this.#link(frame.from)?.send([])
     if (!incoming.snapshot) {
       this.#answer(incoming.connection)
       return undefined
@@ -251,7 +276,8 @@ export class ConnectionRaftTransport implements RaftTransport {
     if (frame.messages.some((message) => message.kind === 'install-snapshot'))
       throw malformed('a snapshot frame on the wrong connection')
     this.#links.get(from)?.heard()
-    this.#handlers?.onMessages(from, frame.messages)
+    if (this.#admits(from)) this.#handlers?.onMessages(from, frame.messages)
+    else this.#options.levels?.ignored(from)
   }
 
   #answer(connection: Connection): void {
@@ -287,8 +313,8 @@ export class ConnectionRaftTransport implements RaftTransport {
   }
 
   #hello(to: RaftId): Hello {
-    const { id, address = this.#members.get(id) ?? '' } = this.#options
-    return { kind: 'hello', from: id, to, address }
+    const { id, address = this.#members.get(id) ?? '', levels } = this.#options
+    return { kind: 'hello', from: id, to, address, ...(levels && { level: levels.own }) }
   }
 
   #target(id: RaftId, address: string): { readonly address: string; readonly nodeId?: string } {

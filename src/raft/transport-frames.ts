@@ -23,6 +23,8 @@ export interface Hello {
   readonly from: RaftId
   readonly to: RaftId
   readonly address: string
+  /** the sender's `PeerLevels.own`; 0.9.0 neither sends nor reads it */
+  readonly level?: number
 }
 
 export type Frame =
@@ -60,7 +62,7 @@ export function encodeFrame(frame: Exclude<Frame, { kind: 'messages' }>): Uint8A
   const head = [FRAME_FORMAT, KINDS.indexOf(frame.kind)]
   switch (frame.kind) {
     case 'hello':
-      return encode([...head, frame.from, frame.to, frame.address])
+      return encode([...head, frame.from, frame.to, frame.address, ...(frame.level === undefined ? [] : [frame.level])])
     case 'chunk':
       return encode([...head, frame.chunk])
     case 'end':
@@ -93,7 +95,7 @@ export function decodeFrame(bytes: Uint8Array, from: RaftId, to: RaftId): Frame 
     throw malformed('not MessagePack', error)
   }
   if (!Array.isArray(fields)) throw malformed('no array')
-  const [format, kindIndex, first, second, third] = fields as readonly unknown[]
+  const [format, kindIndex, first, second, third, fourth] = fields as readonly unknown[]
   if (format !== FRAME_FORMAT) {
     if (typeof format === 'number' && format > FRAME_FORMAT)
       throw unknownFormat(`a Raft frame from ${from}`, format, FRAME_FORMAT)
@@ -103,7 +105,7 @@ export function decodeFrame(bytes: Uint8Array, from: RaftId, to: RaftId): Frame 
   switch (kind) {
     case 'hello':
       if (!isText(first) || !isText(second) || !isText(third)) throw malformed(kind)
-      return { kind, from: first, to: second, address: third }
+      return { kind, from: first, to: second, address: third, ...(typeof fourth === 'number' && { level: fourth }) }
     case 'messages':
       if (!Array.isArray(first)) throw malformed(kind)
       return { kind, messages: first.map((fields: unknown) => decodeMessage(fields, from, to)) }

@@ -9,7 +9,6 @@ import type { Random } from '../../lib/random.ts'
 import { requireMovableRanges } from '../addresses/node-range-choice.ts'
 import { newUnlockKey } from '../ca/unlock-key.ts'
 import { type Change, type StoreView, type Transaction, updateTo } from '../store/types.ts'
-import { levelToRecord } from './feature-level.ts'
 
 /**
  * Returns the changes to the store. The node `nodeId` becomes the only manager, with the record `manager`; all other managers become
@@ -24,17 +23,16 @@ export function forcedChanges(
   random: Random,
 ): Transaction {
   const changes: Change[] = []
-  const cluster = view.cluster()
   for (const node of view.list('node')) {
     if (node.id === nodeId) {
       const spec = { ...node.spec, Role: 'manager' as const }
-      const featureLevel = levelToRecord(cluster, manager.featureLevel)
-      changes.push(updateTo({ ...node, spec, role: 'manager', manager: { ...manager, featureLevel } }))
+      changes.push(updateTo({ ...node, spec, role: 'manager', manager }))
     } else if (node.manager || node.role === 'manager' || node.spec.Role === 'manager') {
       const spec = { ...node.spec, Role: 'worker' as const }
       changes.push(updateTo({ ...node, spec, role: 'worker', manager: undefined }))
     }
   }
+  const cluster = view.cluster()
   if (cluster) {
     const spec = mergedSpec(cluster.spec, given)
     requireMovableRanges(view, spec)

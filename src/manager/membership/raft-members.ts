@@ -8,8 +8,9 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { RaftNode } from '../../raft/raft-node.ts'
 import { updateNode } from '../store/node-writer.ts'
 import type { Proposer, StoreView } from '../store/types.ts'
-import { admitLevel, levelToRecord } from './feature-level.ts'
+import { admitLevel } from './feature-level.ts'
 import { nodeOfRaftId } from './node-of-raft-id.ts'
+import { hasOldRecord } from './peer-floor.ts'
 
 /** What a manager tells the leader about itself when it joins the consensus group or reconnects. */
 export interface MemberRequest {
@@ -90,7 +91,8 @@ export class RaftMembers {
 
   async #refresh(member: MemberRequest): Promise<void> {
     const { raftId, address, featureLevel } = member
-    admitLevel(this.#options.store, featureLevel)
+    // A manager that has missed the upgrade asks whenever it has no leader. It should log the reason and wait, not end and restart.
+    admitLevel(this.#options.store, featureLevel, hasOldRecord(this.#options.store.get('node', member.nodeId)))
     const known = this.#options.raft.status().conf.members.find((entry) => entry.id === raftId)
     if (!known)
       throw new CodedError('MEMBER_REMOVED', 'this manager was removed from the consensus group while it was offline')
@@ -111,8 +113,7 @@ export class RaftMembers {
     change: (node: Node, record: NonNullable<Node['manager']>) => Node | undefined,
   ): Promise<void> {
     const { store, proposer } = this.#options
-    const withRecord = (node: Node): Node | undefined =>
-      change(node, { raftId, address, featureLevel: levelToRecord(store.cluster(), featureLevel) })
+    const withRecord = (node: Node): Node | undefined => change(node, { raftId, address, featureLevel })
     return updateNode(store, proposer, nodeId, withRecord, () => admitLevel(store, featureLevel))
   }
 

@@ -10,8 +10,10 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { isBypassedAsMissing, isSpared, SPARED } from '../tasks/missing-node.ts'
+import { isRefused } from '../tasks/refused-node.ts'
 import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 import { usersOf } from '../volumes/records/volume-users.ts'
+import { levelAdvice, oldManagersTexts, refusedTexts } from './old-nodes.ts'
 import { command, type Finding, isAway, ofNode, type ProblemFacts, RESTORE_ADDRESS } from './problem.ts'
 
 /** A node's state may be `unknown` for this long before it is reported, because every node has that state just after an election. */
@@ -23,7 +25,8 @@ const LINK_MS = 10_000
 const NAMED_MAX = 5
 const MAY_HAVE_LEADER = 'this manager reaches no leader: containers keep running, and the other managers may have one'
 
-export function noLeader(view: StoreView, { lostAddress }: ProblemFacts): ProblemJson {
+export function noLeader(view: StoreView, facts: ProblemFacts): ProblemJson {
+  const { lostAddress } = facts
   const managers = view.managers().filter(({ manager }) => manager)
   const names = managers.map(({ id }) => nodeName(view, id)).sort()
   // A manager that is cut off cannot tell whether the others are gone or have a majority without it.
@@ -40,6 +43,7 @@ export function noLeader(view: StoreView, { lostAddress }: ProblemFacts): Proble
       'Run "swarmctl status" on the other managers. Start those that are missing, or repair the network between them. Only if none has a leader and the missing ones are gone for good, run "swarmctl swarm init --force-new-cluster" on the remaining manager that last had contact with the others.',
     Command: '',
     Since: '',
+    ...oldManagersTexts(view, facts),
     // The others probably have a leader, so a new cluster here would be a second one.
     ...(lostAddress !== undefined && {
       Summary: MAY_HAVE_LEADER,
@@ -79,6 +83,10 @@ export function absentNodes(view: StoreView, facts: ProblemFacts): readonly Prob
   const managers = nodes.filter(({ manager }) => manager)
   const reached = managers.filter((node) => !isUnreachable(node, facts)).length
   return nodes.flatMap((node) => {
+    if (isRefused(node)) {
+      const absent = node.manager ? unreachable(view, node, reached, managers.length) : down(view, node)
+      return [ofNode(node, 'absent', { ...absent, ...refusedTexts(view, node) })]
+    }
     if (isAway(node, facts.nowMs) && !runsNothing(node.description)) return []
     if (node.manager && isUnreachable(node, facts) && !hasJustReturned(node, facts.nowMs))
       return [ofNode(node, 'absent', unreachable(view, node, reached, managers.length))]
@@ -136,7 +144,7 @@ function unreachable(view: StoreView, node: Node, reached: number, managers: num
     Severity: isAtEdge ? 'critical' : 'warning',
     Summary: `manager ${nodeName(view, node.id)} is ${state}`,
     Cause: `the leader reaches ${reached} of ${countText(managers, 'manager')}${isAtEdge ? ': the loss of one more ends the quorum' : ''}`,
-    Advice: `Start its machine and swarmd, or repair the network between it and the leader; if it is gone for good, demote and remove it, and promote another node.${dataAdvice(view, node)}`,
+    Advice: `Start its machine and swarmd, or repair the network between it and the leader; if it is gone for good, demote and remove it, and promote another node.${dataAdvice(view, node)}${levelAdvice(view, node)}`,
     Command: whyNode(view, node),
     Since: node.downSince,
   }
