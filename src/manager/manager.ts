@@ -152,7 +152,6 @@ export class Manager {
     this.proposer = new StoreProposer({
       propose: (data) => this.raft.proposeAsLeader(data, this.#leadership.term ?? 0),
       takeCheckpoint: () => machine.takeCheckpoint(),
-      cluster: () => this.store.cluster(),
       clock: options.clock,
     })
     this.members = new RaftMembers({ ...options, raft: this.raft, store: this.store, proposer: this.proposer })

@@ -2,7 +2,6 @@
 
 import t from 'tap'
 import { type AuditRecord, MAX_RECORD_BYTES, storedRecord } from '../../src/api/cluster/audit.ts'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Audit } from '../../src/api/objects.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
 import { AuditTrimmer } from '../../src/manager/audit/audit-trimmer.ts'
@@ -22,7 +21,7 @@ import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { MAX_ENTRY_BYTES } from '../../src/raft/types.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 import { ApiCluster } from '../support/api-cluster.ts'
-import { aCluster, aService } from '../support/objects.ts'
+import { aService } from '../support/objects.ts'
 
 const clock = new VirtualClock()
 const request: AuditedRequest = {
@@ -100,7 +99,6 @@ t.test('the largest transaction still fits into an entry with the largest record
       sent = data
       return [{ kind: 'applied', index: 1 }]
     },
-    cluster: () => aCluster({ featureLevel: LEVELS.rbac }),
     takeCheckpoint: () => ({ index: 2 ** 40, hash: 'f'.repeat(16) }),
     clock,
   })

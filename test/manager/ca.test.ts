@@ -40,7 +40,6 @@ function aClusterOfOne(
   let index = 0
   const proposer = new StoreProposer({
     propose: async (data) => machine.apply({ index: ++index, data }),
-    cluster: () => store.cluster(),
     takeCheckpoint: () => machine.takeCheckpoint(),
     clock,
   })

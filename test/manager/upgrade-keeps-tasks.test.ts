@@ -1,15 +1,12 @@
 // This version takes over the states that released versions have stored, and replaces none of their tasks. test/stored/README.md
 // describes them.
 
-import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { readBackup } from '../../src/api/kinds/backup-archive.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
-import { openAgeFile } from '../../src/lib/crypto/age-file.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { firstOrRest } from '../support/soak.ts'
-import { storedFile } from '../support/stored-file.ts'
+import { storedBackup } from '../support/stored-file.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 /** The spec as a client that sorts in another way would post it back. */
@@ -20,19 +17,20 @@ function reordered(spec: ServiceSpec): ServiceSpec {
   ) as ServiceSpec
 }
 
-for (const commit of firstOrRest(['ce13072', '730416e', 'f0481de', 'bf112e0', '6c5a123', '6ee9a00']))
-  t.test(`the upgrade from ${commit} replaces no task`, async (t) => {
-    const sealed = readFileSync(storedFile(`${commit}.backup`))
-    const backup = await readBackup(await openAgeFile(sealed, 'kept'))
+const SAMPLES = ['c6368a69d', 'ce13072', '730416e', 'f0481de', 'bf112e0', '6c5a123', '6ee9a00', '57b85b2-volumes']
+
+for (const sample of firstOrRest(SAMPLES))
+  t.test(`the upgrade from ${sample} replaces no task`, async (t) => {
+    const backup = await storedBackup(`${sample}.backup`)
     const cluster = new SmallCluster()
     const { clock, store } = cluster
     t.teardown(() => cluster.stop())
     await clock.advance(parseTime(backup.manifest.createdAt) - clock.wallMs())
     cluster.log.restore(backup)
-    const services = store.list('service').filter(({ jobStatus }) => !jobStatus)
+    const services = store.list('service').filter(({ id, jobStatus }) => !jobStatus && cluster.running(id).length > 0)
     const running = (): readonly string[] => services.flatMap(({ id }) => cluster.running(id).map((task) => task.id))
     const before = running()
-    t.ok(before.length >= services.length && services.length > 0)
+    t.ok(services.length >= 2)
 
     cluster.elect()
     await clock.advance(10_000)

@@ -13,12 +13,12 @@ import { withFakeTime } from '../support/faketime.ts'
 import { storedFile } from '../support/stored-file.ts'
 
 /** All samples were written before it, and all their certificates are valid then. */
-const DATE = '2027-01-04T18:00:00Z'
+export const STORED_DATE = '2027-01-08T21:00:00Z'
 const WAIT_MS = 240_000
 
 /** The variables that shift a program's clock, so that it now shows the date of the samples. */
 export function atStoredDate(): Record<string, string> {
-  const seconds = Math.round((Date.parse(DATE) - Date.now()) / 1_000)
+  const seconds = Math.round((Date.parse(STORED_DATE) - Date.now()) / 1_000)
   return withFakeTime({ FAKETIME: `+${seconds}`.replace('+-', '-') })
 }
 

@@ -4,7 +4,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
+import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
@@ -28,8 +28,8 @@ function key(password: string): string {
 }
 
 /** The repository has one volume, whose file `rows` is "second" in the last of two runs. */
-async function writtenBy(t: Test, commit: string): Promise<string> {
-  const programs = await releasedBuild(t, commit)
+async function writtenBy(commit: string): Promise<string> {
+  const programs = await releasedBuild(commit)
   const swarmd = { program: join(programs, 'swarmd.mjs') }
   const host = (await Lab.up({ ...lab, managers: 1, workers: 0, swarmd })).host('n1')
   const repository = join(folder, commit)
@@ -53,7 +53,7 @@ const recover = (host: LabHost, repository: string, flags: string) =>
 for (const commit of RELEASES.slice(0, RELEASES.indexOf(FIRST) + 1)) {
   t.test(`a machine without images recovers from the repository of ${commit}`, LONG, async (t) => {
     t.teardown(() => Lab.down(lab))
-    const repository = await writtenBy(t, commit)
+    const repository = await writtenBy(commit)
     const host = (await Lab.up({ ...lab, managers: 1, workers: 0, images: false })).host('n1')
     t.match(await recover(host, repository, `--password-file ${key('kept')}`), { code: 0, stdout: 'Loaded the image' })
     const rows = async (): Promise<string> => readFileSync(join(volumeDirectory(host, 'data'), 'rows'), 'utf8')

@@ -28,6 +28,18 @@ const WITH_BIG = {
 }
 
 const SAMPLES: Readonly<Record<(typeof RELEASES)[number], Sample>> = {
+  c6368a69d: {
+    address: '10.77.106.11',
+    names: {
+      service: 'db mail_mq mail_relay pg queue scaled shop_app uploads web wiki',
+      secret: 'token',
+      config: 'server',
+      stack: 'mail shop',
+    },
+    outputs: { ...PAUSED, 'why mail_mq': /stopped/, 'service inspect mail_relay': /relay\.example\.test/ },
+    diskOutputs: { ...ROWS, 'exec queue.1 -- cat /run/secrets/token': /^the kept token/ },
+    backups: { 'c6368a69d.backup': {} },
+  },
   ce13072: {
     address: '10.77.106.11',
     names: { service: 'db pg queue scaled shop_app uploads web', secret: 'token', config: 'server', stack: 'shop' },
@@ -102,6 +114,8 @@ const SAMPLES: Readonly<Record<(typeof RELEASES)[number], Sample>> = {
     names: { service: 'glob job shop_a shop_b vol web', secret: 'old_secret shop_s', config: 'old_config' },
     outputs: {
       'exec web.1 -- cat /run/secrets/old_secret /etc/old.conf': /^the old secret\s*the old config/,
+      'swarm inspect': /"io\.swarmctl\.volumes": "stay"/,
+      'volume ls': /\nolddata +n1 +in use /,
       'network inspect enc': /10\.55\.0\.0\/24.*"encrypted"/s,
     },
     diskOutputs: {},

@@ -9,6 +9,6 @@ export function storedFile(name: string): string {
   return join(projectRoot, 'test/stored/', name)
 }
 
-export async function storedBackup(name: string): Promise<Backup> {
-  return readBackup(await openAgeFile(readFileSync(storedFile(name)), 'kept'))
+export async function storedBackup(name: string, passphrase = 'kept'): Promise<Backup> {
+  return readBackup(await openAgeFile(readFileSync(storedFile(name)), passphrase))
 }

@@ -71,7 +71,7 @@ function withFailure(
   task: Task,
   { monitorMs }: UpdateSettings,
 ): UpdateProgress {
-  const { failedTaskIds, failedSlots = [], lateFailure } = progress
+  const { failedTaskIds, failedSlots, lateFailure } = progress
   const failure = { taskId: task.id, slot: slotKey(task) }
   if (failedTaskIds.includes(task.id) || failedSlots.includes(failure.slot) || lateFailure?.taskId === task.id)
     return progress
@@ -89,13 +89,13 @@ function counting(
   progress: UpdateProgress,
   { taskId, slot }: NonNullable<UpdateProgress['lateFailure']>,
 ): UpdateProgress {
-  const { failedTaskIds, failedSlots = [] } = progress
+  const { failedTaskIds, failedSlots } = progress
   if (failedSlots.includes(slot)) return progress
   return { ...progress, failedTaskIds: [...failedTaskIds, taskId], failedSlots: [...failedSlots, slot] }
 }
 
 function isMadeBy({ id }: UpdateProgress, { origin }: Task): boolean {
-  return id !== undefined && origin?.updateId === id
+  return origin?.updateId === id
 }
 
 function endedEarly({ settledAt, status }: Task, monitorMs: number, nowMs: number): boolean {

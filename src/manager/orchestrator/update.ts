@@ -42,6 +42,7 @@ export function beginUpdate(plan: ServicePlan, slots: readonly Slot[]): boolean 
       id,
       specVersion: service.specVersion,
       failedTaskIds: [],
+      failedSlots: [],
       totalSlots,
       lastSlotDoneAt: '',
     },
@@ -91,7 +92,7 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   }
   const lacksNode = obstacle.kind === 'node'
   // Each slot gets the whole time to open its port.
-  const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForSlot === obstacle.slot)
+  const isSameWait = waitsFor === obstacle.kind && waitsForSlot === obstacle.slot
   const since = isSameWait ? waitsSince : undefined
   const withinMs = limitOf(plan, obstacle)
   const isLate =

@@ -98,7 +98,7 @@ function updateWaitsFor({
   updateProgress,
 }: Service): Pick<ServiceJson, 'UpdateWaitsFor' | 'UpdateOverdue' | 'UpdateWaitsUntil'> {
   if (!isUnderWay(updateStatus?.State) || updateProgress?.waitsSince === undefined) return {}
-  const { waitsFor = 'node', waitsUntil, isOverdue } = updateProgress
+  const { waitsFor, waitsUntil, isOverdue } = updateProgress
   if (isOverdue) return { UpdateWaitsFor: waitsFor, UpdateOverdue: true }
   return { UpdateWaitsFor: waitsFor, ...(waitsFor === 'port' && waitsUntil && { UpdateWaitsUntil: waitsUntil }) }
 }

@@ -46,7 +46,6 @@ export async function startCaManager(
   const propose = async (data: Uint8Array) => machine.apply({ index: store.index + 1, data })
   const proposer = new StoreProposer({
     propose,
-    cluster: () => store.cluster(),
     takeCheckpoint: () => undefined,
     clock,
   })

@@ -146,7 +146,7 @@ function volumeViolation(mount: MountSpec, spec: ServiceSpec, scope: Scope): Vio
   const isInvited = (other = ''): boolean =>
     pattern.isFixed &&
     records.some(isOwn) &&
-    view.byName('stack', other)?.exceptions.volumes.includes(pattern.prefix)
+    view.byName('stack', other)?.exceptions.volumes.includes(pattern.prefix) === true
   const isAdmins = (one: AdminMount): boolean =>
     stackIn(one.spec) === stack &&
     (!one.mount.ReadOnly || mount.ReadOnly === true) &&
