@@ -104,12 +104,10 @@ t.test('a subfolder is stored as a part of its folder, and does not count as lef
   t.same([due(r), leftOut(r.c.store, [])], [[`n1:${PATH}`], []])
 })
 
-t.test('a folder is read together with its task’s volumes, and not by an older worker', async (t) => {
+t.test('a folder is read together with its task’s volumes', async (t) => {
   const r = await start(t, service([bind(PATH), { Type: 'volume', Source: 'shop_db', Target: '/db' }], STORED))
-  const turn = () => volumeTurn(r.c.store, RUN, folder(r), { forNodes: true, forMigration: true })
-  t.match(turn(), { kind: 'store', group: { length: 2 } })
-  await r.c.changeNode('n1', () => ({ olderLevel: 12 }))
-  t.match(turn(), { kind: 'fail', reason: 'too old for backups of bind mounts' })
+  const turn = volumeTurn(r.c.store, RUN, folder(r), { forNodes: true, forMigration: true })
+  t.match(turn, { kind: 'store', group: { length: 2 } })
 })
 
 t.test('a restore stops all tasks that use the folder, and starts none before the switch', async (t) => {

@@ -4,7 +4,6 @@ import { PassThrough } from 'node:stream'
 import t from 'tap'
 import type { BackupRun } from '../../src/api/backups/records.ts'
 import { type ListedSnapshot, tagsOf } from '../../src/api/backups/snapshot-tags.ts'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { NodeCommand } from '../../src/api/messages/node-command.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -13,6 +12,7 @@ import { imagesStep } from '../../src/manager/backups/images-step.ts'
 import { requireRepository } from '../../src/manager/backups/repository.ts'
 import type { StepContext } from '../../src/manager/backups/step-context.ts'
 import { NodeCommands, type OpenCommand } from '../../src/manager/links/node-commands.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { aRepository } from '../support/objects.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { spec } from './support/volume-cluster.ts'
@@ -46,17 +46,11 @@ class ImageNodes extends NodeCommands {
   }
 }
 
-t.test('an image that an older node has stored is stored again, by a node that exports all its layers', async (t) => {
+t.test('an image that was stored unchecked is stored again, by a node that exports all its layers', async (t) => {
   const c = await SmallCluster.start({ nodes: 2 })
   const { store: view, log: proposer, clock } = c
-  const setLevel = async (olderLevel?: number): Promise<void> => {
-    for (const id of ['n1', 'n2'])
-      await c.changeNode(id, ({ olderLevel: _, ...node }) => ({
-        ...node,
-        olderLevel: olderLevel ?? LEVELS.checkedBackups,
-        description: { ...node.description, ResticProblem: '' },
-      }))
-  }
+  for (const id of ['n1', 'n2'])
+    await c.changeNode(id, ({ description }) => ({ description: { ...description, ResticProblem: '' } }))
   await c.write([{ kind: 'create', object: aRepository() }])
   await c.create('app', spec([]))
   const commands = new ImageNodes(() => Promise.reject(new Error('no tunnel is needed')), clock)
@@ -66,11 +60,11 @@ t.test('an image that an older node has stored is stored again, by a node that e
     const stepping = imagesStep({ ...context, repository: requireRepository(view) } as unknown as StepContext)
     return clock.wait(stepping, 60_000, 'the step')
   }
-  await setLevel(LEVELS.backups)
   await step()
   await step()
   t.same(commands.storedBy, ['n1'])
-  await setLevel()
+  const repository = requireRepository(view)
+  await c.write([updateTo({ ...repository, images: repository.images!.map(({ isWhole: _, ...image }) => image) })])
   commands.hollow.add('n1').add('n2')
   await t.rejects(step(), /it lacks layers/)
   commands.hollow.delete('n2')

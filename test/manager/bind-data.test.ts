@@ -24,12 +24,12 @@ function report(c: SmallCluster, nodeId: string, state: BindSourceState | 'nothi
   }))
 }
 
-/** @param states what n1, n2 and n3 report; `old`: the worker cannot tell */
+/** @param states what n1, n2 and n3 report; `old`: a stored description without such a report */
 async function start(
   given: ServiceSpec,
   states: readonly (BindSourceState | 'nothing' | 'old')[],
 ): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster: { featureLevel: 12, volumesStay: true } })
+  const c = await SmallCluster.start()
   const path = given.TaskTemplate?.ContainerSpec?.Mounts?.[0]?.Source
   for (const [at, state] of states.entries()) if (state !== 'old') await report(c, `n${at + 1}`, state, path)
   await c.create('db', given)
@@ -56,7 +56,7 @@ t.test('a task waits for a node with its source, and takes one on which it appea
   t.equal(await places(c), 'n3 n3')
 })
 
-t.test('an old worker, and an engine that creates the source, get the task', async (t) => {
+t.test('a node without a report on folders, and an engine that creates the source, get the task', async (t) => {
   t.equal(await places(await start(spec([BIND]), ['missing', 'old', 'missing'])), 'n2')
   const created = { ...BIND, BindOptions: { CreateMountpoint: true } }
   t.equal(await places(await start(spec([created]), ['missing', 'missing', 'missing'])), 'n1')
@@ -182,7 +182,7 @@ t.test('a scale down keeps the replica with the oldest data', async (t) => {
   t.match(c.running('db'), [{ slot: 1, nodeId: 'n3' }])
 })
 
-/** @param digests what n1, n2 and n3 have at /srv/db; undefined: the worker is too old to tell */
+/** @param digests what n1, n2 and n3 have at /srv/db; undefined: the node does not tell */
 async function contain(c: SmallCluster, ...digests: readonly (string | undefined)[]): Promise<void> {
   for (const [at, digest] of digests.entries()) {
     const BindContents = digest === undefined ? {} : { '/srv/db': digest }

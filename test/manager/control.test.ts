@@ -25,6 +25,7 @@ import {
 import { listTasks } from '../../src/manager/control/services/tasks.ts'
 import { encodeService, encodeTask, type ManagerObservation } from '../../src/manager/render/render.ts'
 import { find } from '../../src/manager/store/lookup.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { ApiCluster, NODE_ID } from '../support/api-cluster.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
@@ -318,19 +319,6 @@ t.test('labels with addresses are checked when they are set', async (t) => {
   const chosen = (name: string) => spec(name, ofTarget, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } })
   t.match(await text(spec('bad', ofTarget)), /does not publish this port/)
   t.equal(await text(chosen('chosen')), 'accepted')
-  const setLevel = (featureLevel: number) => {
-    const swarm = cluster.store.cluster()!
-    return control.proposer.propose([
-      { kind: 'update', object: { ...swarm, featureLevel }, expectedVersion: swarm.meta.version },
-    ])
-  }
-  await setLevel(7)
-  t.match(await text(chosen('old')), /needs feature level 8/)
-  await setLevel(3)
-  t.match(
-    await text(spec('old', publish)),
-    /needs feature level 4 and the cluster is at 3: upgrade swarmd on every manager first/,
-  )
 })
 
 t.test('an update needs a version that includes the last change of the spec', async (t) => {
@@ -488,7 +476,7 @@ const alone: ManagerObservation = { leaderId: NODE_ID, reachability: () => 'unre
 const together: ManagerObservation = { leaderId: NODE_ID, reachability: () => 'reachable' }
 
 function addManager(cluster: ApiCluster, id: string): void {
-  const manager = { raftId: id, address: `${id}:2377`, featureLevel: 1 }
+  const manager = { raftId: id, address: `${id}:2377`, featureLevel: OWN_FEATURE_LEVEL }
   cluster.apply([
     {
       kind: 'create',

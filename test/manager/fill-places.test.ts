@@ -10,7 +10,6 @@ import { aService } from '../support/objects.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import { DATA, places, random, report, spec, start } from './support/volume-cluster.ts'
 
-const NEW = { featureLevel: 12, volumesStay: true }
 const volume = (Source: string, ReadOnly = false): MountSpec => ({ ...DATA, Source, Target: `/${Source}`, ReadOnly })
 const planned = (Name: string, given: ServiceSpec): Service => aService(Name, { spec: { ...given, Name } })
 const on = (given: ServiceSpec, node: string): ServiceSpec => ({
@@ -23,7 +22,7 @@ const nodesOf = (c: SmallCluster, services: readonly Service[], ...names: readon
     .join(' ')
 
 t.test('volumes that services connect are filled on one node that suits them all, and others spread', async (t) => {
-  const c = await start(spec([]), NEW)
+  const c = await start(spec([]))
   const services = [
     planned('one', spec([volume('aa'), volume('shared')])),
     planned('two', on(spec([volume('shared'), volume('bb')]), 'n3')),
@@ -36,7 +35,7 @@ t.test('volumes that services connect are filled on one node that suits them all
 })
 
 t.test('a new volume goes to the other volumes of its service, or is refused', async (t) => {
-  const c = await start(spec([DATA]), NEW)
+  const c = await start(spec([DATA]))
   const services = [planned('db', spec([DATA, volume('more')]))]
   t.equal(nodesOf(c, services, 'data', 'more'), 'n1')
   await c.takeDown('n1')
@@ -45,7 +44,7 @@ t.test('a new volume goes to the other volumes of its service, or is refused', a
 })
 
 t.test('an interrupted client claims what it has filled, and the task starts there even if it is empty', async (t) => {
-  const c = await start(spec([]), NEW)
+  const c = await start(spec([]))
   const services = [planned('app', spec([DATA])), planned('reader', spec([volume('data', true)]))]
   await report(c, 'n3', { sizeBytes: 0 })
   const Slots = [{ Service: 'app', Slot: 1 }]
@@ -62,17 +61,13 @@ t.test('an interrupted client claims what it has filled, and the task starts the
 })
 
 t.test('a fill is refused if the tasks would not get the data', async (t) => {
-  const c = await start(spec([]), NEW)
+  const c = await start(spec([]))
   const fill = (given: ServiceSpec) => () => nodesOf(c, [planned('app', given)], 'data')
   t.throws(fill({ ...spec([DATA]), Mode: { Global: {} } }), /the global service app has a volume on each node/)
   t.throws(fill(spec([DATA], 1, { 'io.swarmctl.volumes': 'anywhere' })), /app does not follow its volumes/)
   t.throws(fill(on(spec([DATA]), 'n9')), /no node can take it; n1: app cannot run there/)
-  await c.changeNode('n2', () => ({ olderLevel: 11 }))
-  t.throws(fill(on(spec([DATA]), 'n2')), /n2: its swarmd is too old/)
   await c.changeNode('n1', ({ description }) => ({
     description: { ...description, Engine: { EngineVersion: '25.0.5' } },
   }))
-  t.equal(fill(spec([{ ...DATA, VolumeOptions: { Subpath: 'acme.json' } }]))(), 'n3')
-  const upgraded = await start(spec([]), { featureLevel: 12, volumesStay: false })
-  t.throws(() => nodesOf(upgraded, [planned('app', spec([DATA]))], 'data'), /io.swarmctl.volumes=stay/)
+  t.equal(fill(spec([{ ...DATA, VolumeOptions: { Subpath: 'acme.json' } }]))(), 'n2')
 })

@@ -86,9 +86,6 @@ t.equal(said('a', { a: { ...main, ...others } }), '')
 
 t.test('route ls and why name the nodes that are down and had a proxy', async (t) => {
   const world = await Dispatched.start()
-  const cluster = world.store.cluster()!
-  const object = { ...cluster, featureLevel: 8 }
-  await world.write([{ kind: 'update', object, expectedVersion: cluster.meta.version }])
   const web = aService('web', { spec: { Name: 'web', Labels: main }, httpRole: 'backend' })
   const status = { state: 'down', message: 'heartbeat failure', address: '127.0.0.1' } as const
   const report = { Thumbprint: '', Problem: '' }

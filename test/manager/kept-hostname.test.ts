@@ -1,7 +1,6 @@
 // A project's replica with data keeps its host name, as a container of Compose does.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { imageVolumeMount } from '../../src/api/mounts/image-volumes.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { ContainerSpec, Labels, ServiceSpec } from '../../src/api/spec.ts'
@@ -29,8 +28,8 @@ function moved(endedMs: number): Labels {
   return { 'io.swarmctl.former-hostnames': OF_COMPOSE.map((name) => `${name}@${formatTime(endedMs)}`).join() }
 }
 
-async function started(given: ServiceSpec, featureLevel: number = LEVELS.keptHostNames): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster: { featureLevel, volumesStay: true } })
+async function started(given: ServiceSpec): Promise<SmallCluster> {
+  const c = await SmallCluster.start()
   c.namesContainers = true
   for (const id of ['n1', 'n2', 'n3']) await finds(c, id, 'empty')
   await c.create('mq', given)
@@ -55,8 +54,13 @@ async function crash(c: SmallCluster): Promise<void> {
   for (const task of running(c)) await c.kill(task)
 }
 
-async function raiseLevel(c: SmallCluster): Promise<void> {
-  await c.write([updateTo({ ...c.store.cluster()!, featureLevel: LEVELS.keptHostNames })])
+/** Leaves tasks and claims as a version without kept names has stored them. */
+async function storeWithoutNames(c: SmallCluster): Promise<void> {
+  const tasks = c.store.list('task').map(({ keptHostname: _, ...task }) => updateTo(task))
+  const volumes = c.store
+    .list('volume')
+    .map((volume) => updateTo({ ...volume, slots: volume.slots.map(({ hostname: _, ...claim }) => claim) }))
+  await c.write([...tasks, ...volumes])
 }
 
 async function downAndUp(c: SmallCluster, given: ServiceSpec): Promise<void> {
@@ -83,12 +87,12 @@ t.test('each replica keeps a name of its own through a crash, an update and a st
 for (const [what, mount] of Object.entries({ volume: DATA, folder: FOLDER })) {
   t.test(`a task of an older version runs on, and its name stays with the claim on its ${what}`, async (t) => {
     const given = broker({ Mounts: [mount] })
-    const c = await started(given, LEVELS.keptHostNames - 1)
+    const c = await started(given)
+    await storeWithoutNames(c)
     const [task] = running(c)
     const first = [task!.id.slice(0, 12)]
     t.same(await names(c), first)
     await c.keepHistory(0)
-    await raiseLevel(c)
     await c.clock.advance(60_000)
     t.equal(running(c)[0]?.id, task!.id)
     await crash(c)
@@ -107,13 +111,10 @@ for (const [what, mount] of Object.entries({ volume: DATA, folder: FOLDER })) {
 
 t.test('a task that has ended before the upgrade passes its name on', async (t) => {
   const given = broker()
-  const c = await started(
-    { ...given, TaskTemplate: { ...given.TaskTemplate, RestartPolicy: { Condition: 'none' } } },
-    16,
-  )
-  const first = await names(c)
+  const c = await started({ ...given, TaskTemplate: { ...given.TaskTemplate, RestartPolicy: { Condition: 'none' } } })
+  const first = [running(c)[0]!.id.slice(0, 12)]
   await crash(c)
-  await raiseLevel(c)
+  await storeWithoutNames(c)
   await c.force('mq')
   t.same(await names(c), first)
 })

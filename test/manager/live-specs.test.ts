@@ -1,7 +1,6 @@
 // What clients use of a service stays as long as a task has it: names, virtual addresses, published ports and routes.
 
 import t, { type Test } from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { OverlayService } from '../../src/api/networks/data-plane.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { ADMIN } from '../../src/api/rbac/rights.ts'
@@ -167,18 +166,6 @@ t.test('the nodes of a global service return to the old name and port during a p
   for (const id of ['n1', 'n2', 'n3']) await cluster.setAvailability(id, 'active')
   await cluster.until(() => cluster.running('api').length > 0, 'a copy runs')
   t.strictSame([recordOn(cluster, 'old')?.aliases, openPorts(cluster)], [['a'], [8081]])
-})
-
-t.test('nothing is stored that an older manager would not understand', async (t) => {
-  const cluster = await SmallCluster.start({
-    cluster: { featureLevel: LEVELS.liveSpecs - 1, spec: { Labels: { 'io.swarmctl-rollout.hold': 'x' } } },
-  })
-  t.teardown(() => cluster.stop())
-  await cluster.create('api', replicatedSpec(1, { EndpointSpec: { Ports: [port(8081, 'host')] } }))
-  await cluster.untilRunning('api', 1)
-  const seen = watch(cluster, () => 'liveSpecs' in cluster.service('api'))
-  await deploy(cluster, { Name: 'api', ...replicatedSpec(1, { image: 'broken' }) }, 'paused')
-  t.strictSame([...seen], ['false'])
 })
 
 t.test('old tasks keep their route and its port, and so their proxy', async (t) => {

@@ -6,12 +6,11 @@ import { atOnce } from '../../src/lib/async/slices.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
 import { obstacleOf } from '../../src/manager/rebalance/rebalance-rules.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 async function started(t: Test): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ nodes: 3, cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start({ nodes: 3 })
   t.teardown(() => c.stop())
   await c.changeNode('n2', ({ description }) => ({ description: { ...description, Hostname: 'old' } }))
   return c

@@ -15,7 +15,6 @@ import { DATA, keep, record, report, spec, start } from './support/volume-cluste
 const ORDERS = ['stop-first', 'start-first'] as const
 const SLOW = 'ok:start=4000'
 const OWN_DATA = { ...DATA, Source: 'data-{{.Task.Slot}}' }
-const LEVEL = { featureLevel: 13, volumesStay: true } as const
 
 const serving = (c: SmallCluster, id = 'web'): readonly Task[] => c.tasks(id).filter(serves)
 const nodesOf = (c: SmallCluster): string =>
@@ -51,7 +50,7 @@ function watch(c: SmallCluster, id = 'web'): { fewest: number; mostStarting: num
 
 /** Members with a volume each, from n1 on. */
 async function members(count = 2): Promise<SmallCluster> {
-  const c = await start({ ...spec([OWN_DATA], count), UpdateConfig: { Parallelism: 1 } }, LEVEL)
+  const c = await start({ ...spec([OWN_DATA], count), UpdateConfig: { Parallelism: 1 } })
   for (let slot = 1; slot <= count; slot++) await report(c, `n${slot}`, { name: `data-${slot}`, stamp: `s${slot}` })
   return c
 }

@@ -2,7 +2,6 @@
 
 import t from 'tap'
 import { serves } from '../../src/api/convergence/slot-task.ts'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { ConnectionHold } from '../../src/api/networks/data-plane.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
@@ -61,8 +60,7 @@ const NOT_HELD: Readonly<Record<string, Given>> = {
   'a service whose last start was slow': { image: 'ok:listens=80:start=11000' },
   'a service with another replica': { replicas: 2 },
   'a service with the label': { spec: { Labels: { [SERVICE.plannedGap.label]: 'refuse' } } },
-  'the task of an old worker': { image: 'ok' },
-  'a cluster with an old manager': { cluster: { featureLevel: LEVELS.heldConnections - 1 } },
+  'a task whose ports are not reported': { image: 'ok' },
 }
 for (const [name, given] of Object.entries(NOT_HELD))
   t.test(`nothing is held for ${name}`, async (t) => {

@@ -335,7 +335,7 @@ t.test('the limit of parallel moves counts for all services together', async (t)
 })
 
 t.test('a replica that leaves a volume to the other replicas takes its claim to the new node', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 1, cluster: { volumesStay: true } })
+  const cluster = await SmallCluster.start({ nodes: 1 })
   const Mounts = [{ Type: 'volume' as const, Source: 'data', Target: '/d' }]
   const canCopy = (id: string) =>
     cluster.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem: '' } }))

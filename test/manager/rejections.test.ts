@@ -17,7 +17,7 @@ interface Rejection {
 /** All nodes reject all tasks. */
 async function start(test: Pick<typeof t, 'teardown'>, nodes: number, TaskHistoryRetentionLimit = 5) {
   const spec = { Name: 'default', Orchestration: { TaskHistoryRetentionLimit } }
-  const c = await SmallCluster.start({ nodes, cluster: { featureLevel: 12, volumesStay: true, spec } })
+  const c = await SmallCluster.start({ nodes, cluster: { spec } })
   test.teardown(() => c.stop())
   for (const { id } of c.store.list('node')) c.rejecting.add(id)
   const rejections: Rejection[] = []

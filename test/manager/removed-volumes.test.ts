@@ -12,7 +12,7 @@ const { copy, own: source } = captured(WRITTEN, { ...WRITTEN, stillAt: AT }, fal
 
 /** `db` has run on n3, has a copy on n2, and is scaled to 0. */
 async function idle(): Promise<SmallCluster> {
-  const c = await start(spec([COPIED], 0), { volumesStay: true })
+  const c = await start(spec([COPIED], 0))
   for (const id of ['n1', 'n2']) await c.setAvailability(id, 'pause')
   await c.scale('db', 1)
   await places(c)

@@ -23,7 +23,7 @@ async function remove(c: SmallCluster, ...ids: readonly string[]): Promise<void>
 
 /** Starts `db` on n1. It needs 30 s to stop. */
 async function startSlow(mount: MountSpec, state: 'network' | 'local' = 'network'): Promise<SmallCluster> {
-  const c = await start(on('n1', mount, 'ok:stop=30000'), { featureLevel: 12, volumesStay: true })
+  const c = await start(on('n1', mount, 'ok:stop=30000'))
   for (const id of ['n1', 'n2', 'n3'])
     await c.changeNode(id, ({ description }) => ({
       description: { ...description, BindSources: { '/mnt/db': state } },

@@ -30,7 +30,7 @@ function spec(Mounts: readonly MountSpec[], Labels: Labels = {}, Constraints: st
 
 /** Three nodes with the service `db`, whose first slot is on n1. No keeper of volumes runs, so the test moves them. */
 async function start(given: ServiceSpec = spec([DATA])): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster: { featureLevel: 5, volumesStay: true } })
+  const c = await SmallCluster.start()
   for (const { id } of c.store.list('node'))
     await c.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem: '' } }))
   await c.create('db', given)

@@ -1,7 +1,6 @@
 // How the proposer shares entries among clients that write side by side, and what that costs a write in time.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { creationOf } from '../../src/manager/audit/audited-proposer.ts'
@@ -32,7 +31,7 @@ function leader(commitMs: number): Leader {
       entries.push(results.length)
       return results
     },
-    cluster: () => ({ ...aCluster(), featureLevel: LEVELS.rbac }),
+    cluster: () => aCluster(),
     takeCheckpoint: () => undefined,
     clock,
   })

@@ -265,37 +265,6 @@ t.test('the old task runs while its successor pulls, and the two never overlap',
   await cluster.stop()
 })
 
-t.test('below feature level 12 the old task stops at once, as the next leader expects', async (t) => {
-  const cluster = await SmallCluster.start({ cluster: { featureLevel: 11 } })
-  await cluster.create('web', spec(2))
-  await cluster.untilRunning('web', 2)
-  await cluster.setImage('web', 'ok:v=2')
-  await cluster.untilUpdate('web', 'completed')
-  await cluster.setAvailability(serving(cluster)[0]!.nodeId, 'drain')
-  await cluster.clock.advance(5_000)
-  t.notOk(cluster.events.some(({ new: task }) => task?.kind === 'task' && task.followsPredecessor))
-  t.equal(fresh(cluster).length, 2)
-  await cluster.stop()
-})
-
-t.test(
-  'below feature level 12 a change to stop-first stops the old task before its successor is prepared',
-  async (t) => {
-    const cluster = await SmallCluster.start({ nodes: 1, cluster: { featureLevel: 11 } })
-    await cluster.create('web', spec(1, { Order: 'start-first' }))
-    await cluster.untilRunning('web', 1)
-    cluster.stallOn('n1')
-    await cluster.setImage('web', 'ok:v=2')
-    await cluster.clock.advance(1_000)
-    const live = () => cluster.tasks('web').filter(isLive).map(imageOf).sort()
-    t.same(live(), [OLD, 'ok:v=2'])
-    await cluster.update('web', (wanted) => ({ ...wanted, UpdateConfig: { Parallelism: 1, Order: 'stop-first' } }))
-    await cluster.clock.advance(1_000)
-    t.same(live(), ['ok:v=2'])
-    await cluster.stop()
-  },
-)
-
 t.test('a drain moves as many replicas at a time as an update replaces', async (t) => {
   for (const [Parallelism, least] of [
     [1, 3],

@@ -12,7 +12,6 @@ import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan
 import { startWait } from '../../src/manager/diagnosis/start-wait.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { stepVolumeWarnings } from '../../src/manager/specs/pre-start-warnings.ts'
-import { updateTo } from '../../src/manager/store/types.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 
@@ -258,11 +257,4 @@ t.test('a release replaces a step that waits for the server outside a release', 
   ])
   t.equal((await shop.deploy([step('ok:exit-600'), db()])).state, 'live')
   t.same(story().slice(-4), GAP)
-})
-
-t.test('below its feature level, a cluster stops no server', async (t) => {
-  const { shop, cluster, story } = await deployed(t, [step(QUICK), db()])
-  await cluster.write([updateTo({ ...cluster.store.cluster()!, featureLevel: 16 })])
-  await shop.deploy([step('ok:exit-600'), db()])
-  t.same(story(), ['init starts', 'init ends'])
 })

@@ -15,7 +15,6 @@ import { redactedMessage } from '../../src/manager/notify/message.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { machineJson } from '../../src/manager/usage/usage-rows.ts'
 import { listed, listsDuring, problemsOf, requireKnownCommands } from './support/problem-watch.ts'
@@ -25,7 +24,7 @@ import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 const GIB = 2 ** 30
 
 async function started(t: Test, nodes = 2): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ nodes, cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start({ nodes })
   t.teardown(() => c.stop())
   return c
 }

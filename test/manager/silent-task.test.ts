@@ -3,7 +3,6 @@
 import t from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { silenceOf } from '../../src/manager/dispatcher/silent-task.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { replicatedSpec } from './support/small-cluster.ts'
 import { start } from './support/volume-cluster.ts'
 
@@ -19,7 +18,7 @@ const CASES: Readonly<Record<string, readonly [ServiceSpec, single: boolean]>> =
 
 for (const [name, [spec, single]] of Object.entries(CASES))
   t.test(`${name} ${single ? 'loses' : 'keeps'} its clients when another task serves`, async (t) => {
-    const c = await start(spec, { featureLevel: OWN_FEATURE_LEVEL, volumesStay: true })
+    const c = await start(spec)
     const { id } = c.store.tasksOfNode('n1')[0]!
     await c.takeDown('n1')
     await c.clock.advance(120_000)

@@ -338,7 +338,7 @@ t.test('a drained replica does not join one that stays with its folder in the sa
 })
 
 t.test('a drain tries another node at once only if the target of its volume has gone down', async (t) => {
-  const c = await start(spec([DATA]), { featureLevel: 13, volumesStay: true })
+  const c = await start(spec([DATA]))
   await report(c, 'n1', {})
   await c.setAvailability('n1', 'drain')
   await keep(c)
@@ -355,10 +355,7 @@ t.test('a drain tries another node at once only if the target of its volume has 
 t.test(
   'a drain keeps the volumes of a service apart while it is scaled to 0, and goes on after a silence',
   async (t) => {
-    const c = await start(spec([{ ...DATA, Source: 'data-{{.Task.Slot}}' }], 2), {
-      featureLevel: 13,
-      volumesStay: true,
-    })
+    const c = await start(spec([{ ...DATA, Source: 'data-{{.Task.Slot}}' }], 2), {})
     const target = async (): Promise<string | undefined> => {
       await c.clock.advance(1_000)
       await keep(c)

@@ -6,7 +6,6 @@ import { atOnce } from '../../src/lib/async/slices.ts'
 import { runJob } from '../../src/manager/control/services/jobs.ts'
 import { startService, stopService } from '../../src/manager/control/services/stop-service.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
-import { updateTo } from '../../src/manager/store/types.ts'
 import { hasEnded } from '../../src/manager/tasks/slots.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { imageOf } from './support/small-cluster.ts'
@@ -173,13 +172,4 @@ t.test('a task whose node was silent during the stop ends when the node returns'
   t.ok(tasks('web').every(hasEnded))
   await start('web')
   t.strictSame(images('web'), ['ok'])
-})
-
-t.test('below its feature level, a stop is refused', async (t) => {
-  const { shop, cluster } = await deployed(t, [shopService('web', 'ok')])
-  await shop.request(({ proposer }) => proposer.propose([updateTo({ ...cluster.store.cluster()!, featureLevel: 16 })]))
-  await t.rejects(
-    shop.request((context) => stopService(context, 'web')),
-    /stopping a service needs feature level 17/,
-  )
 })

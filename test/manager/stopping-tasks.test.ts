@@ -20,7 +20,7 @@ function spec(Name: string, Image: string, more: ServiceSpec = {}, Mounts = [UPL
 }
 
 async function withWorker(given: ServiceSpec, nodes = 1): Promise<SmallCluster> {
-  const cluster = await SmallCluster.start({ nodes, cluster: { volumesStay: true } })
+  const cluster = await SmallCluster.start({ nodes })
   t.teardown(() => cluster.stop())
   await cluster.create('worker', given)
   await cluster.clock.advance(SOON_MS)

@@ -17,7 +17,7 @@ const hostPort = (PublishedPort: number): ServiceSpec => ({
 
 /** Nodes of 4 CPUs each with the service `db`. */
 async function start(test: Pick<typeof t, 'teardown'>, spec: ServiceSpec, nodes = 3): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ nodes, cluster: { featureLevel: 5, volumesStay: true } })
+  const c = await SmallCluster.start({ nodes })
   test.teardown(() => c.stop())
   await c.create('db', spec)
   await c.clock.advance(10_000)

@@ -2,7 +2,6 @@
 
 import { Readable } from 'node:stream'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { balancedOver } from '../../src/api/networks/data-plane.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
@@ -73,7 +72,7 @@ t.test('in updates, restarts, drains and scales, a task waits for the ports of t
 })
 
 t.test(
-  'a program that listens nowhere causes no wait, and an older worker is taken to serve the published port',
+  'a program that listens nowhere causes no wait, and one whose ports are not reported is taken to serve the published port',
   async (t) => {
     const shop = await startShop(t)
     await shop.deploy(web('v1:listens-0'))
@@ -297,17 +296,15 @@ t.test('a port that the spec no longer publishes is not awaited', async (t) => {
   t.same(awaited(shop), [[], []])
 })
 
-t.test('the failure action continue, and a cluster with an older manager, wait for no published port', async (t) => {
-  for (const isOld of [false, true]) {
-    const cluster = await SmallCluster.start(isOld ? { cluster: { featureLevel: LEVELS.listeningPorts } } : {})
-    const EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' as const }] }
-    const UpdateConfig = { Parallelism: 1, FailureAction: isOld ? ('pause' as const) : ('continue' as const) }
-    await cluster.create('web', replicatedSpec(2, { image: 'listens-80', EndpointSpec, UpdateConfig }))
-    await cluster.untilRunning('web', 2)
-    await cluster.setImage('web', 'listens-0')
-    await t.resolves(cluster.untilUpdate('web', 'completed'))
-    await cluster.stop()
-  }
+t.test('the failure action continue waits for no published port', async (t) => {
+  const cluster = await SmallCluster.start()
+  const EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' as const }] }
+  const UpdateConfig = { Parallelism: 1, FailureAction: 'continue' as const }
+  await cluster.create('web', replicatedSpec(2, { image: 'listens-80', EndpointSpec, UpdateConfig }))
+  await cluster.untilRunning('web', 2)
+  await cluster.setImage('web', 'listens-0')
+  await t.resolves(cluster.untilUpdate('web', 'completed'))
+  await cluster.stop()
 })
 
 t.test('if only the active replica listens, an update waits only while none does', async (t) => {

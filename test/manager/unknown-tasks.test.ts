@@ -1,13 +1,10 @@
 // A task on a silent node is unknown. When the node returns, it keeps its place unless a successor has a better claim.
 
 import t, { type Test } from 'tap'
-import type { Task } from '../../src/api/objects.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { duplicateTaskEvent } from '../../src/manager/control/events/duplicate-task-event.ts'
-import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { silenceOf } from '../../src/manager/dispatcher/silent-task.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { mayRun } from '../../src/manager/tasks/slots.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
@@ -24,10 +21,6 @@ const SLOW_JOB = { image: 'ok:exit=600000', Mode: { ReplicatedJob: { MaxConcurre
 
 function pinned(given: ServiceSpec): ServiceSpec {
   return { ...given, TaskTemplate: { ...given.TaskTemplate, Placement: { Constraints: ['node.id==n1'] } } }
-}
-
-function withService(given: ServiceSpec, featureLevel: number = OWN_FEATURE_LEVEL): Promise<SmallCluster> {
-  return start(given, { featureLevel, volumesStay: true })
 }
 
 /** Cuts n1 off, and resolves with what has become of its first task after the return. */
@@ -86,7 +79,7 @@ const CASES: Readonly<Record<string, readonly [ServiceSpec, 'stays' | 'stops', r
 
 for (const [what, [given, verdict, count]] of Object.entries(CASES)) {
   t.test(`${what} ${verdict}`, async (t) => {
-    const c = await withService(given)
+    const c = await start(given)
     t.equal(await afterCut(c), verdict)
     expectRunning(t, c, count)
     if (verdict === 'stays') t.equal(c.tasks('db').length, count, 'its spare leaves no history')
@@ -94,14 +87,14 @@ for (const [what, [given, verdict, count]] of Object.entries(CASES)) {
 }
 
 t.test('a single replica stays if its spare does not serve yet', async (t) => {
-  const c = await withService(replicatedSpec(1))
+  const c = await start(replicatedSpec(1))
   c.stallOn('n2')
   c.stallOn('n3')
   t.equal(await afterCut(c), 'stays')
 })
 
 t.test('a task that its worker is restarting stays if it fits nowhere else', async (t) => {
-  const c = await withService(pinned(replicatedSpec(1)))
+  const c = await start(pinned(replicatedSpec(1)))
   const { id } = c.store.tasksOfNode('n1').find(mayRun)!
   const restart = (): Promise<unknown> => {
     const { status } = c.store.get('task', id)!
@@ -113,27 +106,27 @@ t.test('a task that its worker is restarting stays if it fits nowhere else', asy
 })
 
 t.test('an outdated task stops if its spare serves, and else stays until its turn', async (t) => {
-  const moved = await withService(replicatedSpec(3))
+  const moved = await start(replicatedSpec(3))
   t.equal(await afterCut(moved, () => moved.setImage('db', 'ok:v2')), 'stops')
   expectRunning(t, moved, 3)
 
-  const tied = await withService(pinned(replicatedSpec(1)))
+  const tied = await start(pinned(replicatedSpec(1)))
   t.equal(await afterCut(tied, () => tied.setImage('db', 'missing')), 'stays', 'the new version cannot start')
 })
 
 t.test('a slot that was scaled away, and a job that has begun again, get no task back', async (t) => {
-  const scaled = await withService(pinned(replicatedSpec(1)))
+  const scaled = await start(pinned(replicatedSpec(1)))
   t.equal(await afterCut(scaled, () => scaled.scale('db', 0)), 'stops')
   expectRunning(t, scaled, 0)
 
-  const job = await withService(replicatedSpec(1, SLOW_JOB))
+  const job = await start(replicatedSpec(1, SLOW_JOB))
   await job.changeService('db', () => ({ jobStatus: { iteration: 0, lastExecution: '' } }))
   t.equal(await afterCut(job, () => job.force('db')), 'stops')
   expectRunning(t, job, 1)
 })
 
 t.test('a task stops if a copy has taken over, although its successor has not started', async (t) => {
-  const c = await withService(spec([COPIED]))
+  const c = await start(spec([COPIED]))
   await report(c, 'n1', {})
   const copy = { nodeId: 'n2', generation: 1, takenAt: formatTime(c.clock.wallMs()), pauseMs: 0 }
   await c.write([updated(record(c), { copies: [copy] })])
@@ -153,7 +146,7 @@ t.test('a task stops if a copy has taken over, although its successor has not st
 })
 
 t.test('the spare stays until the node has looked at the original, which may have ended', async (t) => {
-  const c = await withService(replicatedSpec(3))
+  const c = await start(replicatedSpec(3))
   await c.takeDown('n1')
   await c.clock.advance(8_000)
   t.has(silenceOf(c.store, c.store.tasksOfNode('n1')[0]!), { unknown: true, hasSiblings: true })
@@ -165,7 +158,7 @@ t.test('the spare stays until the node has looked at the original, which may hav
 })
 
 t.test('a spare waits a moment for its original when another node returns first', async (t) => {
-  const c = await withService(spec([NFS], 3))
+  const c = await start(spec([NFS], 3))
   const originals = c.running('db').map(({ id }) => id)
   await c.write(c.store.list('node').map((node) => updateTo({ ...node, status: { ...node.status, state: 'down' } })))
   await c.clock.advance(30_000)
@@ -179,7 +172,7 @@ t.test('a spare waits a moment for its original when another node returns first'
 t.test('work that was done during a silence is not done again', async (t) => {
   const oneShot = replicatedSpec(1, { TaskTemplate: { RestartPolicy: { Condition: 'on-failure' } } })
   for (const given of [replicatedSpec(1, SLOW_JOB), oneShot, pinned(oneShot)]) {
-    const c = await withService(given)
+    const c = await start(given)
     const finish = (): Promise<number> => {
       const { id, status } = c.store.tasksOfNode('n1')[0]!
       return c.write([{ kind: 'task-status', taskId: id, status: { ...status, state: 'complete' } }])
@@ -193,8 +186,8 @@ t.test('work that was done during a silence is not done again', async (t) => {
 })
 
 t.test('an event says which of two tasks was dropped', async (t) => {
-  const single = await withService(replicatedSpec(1))
-  const several = await withService(replicatedSpec(3))
+  const single = await start(replicatedSpec(1))
+  const several = await start(replicatedSpec(3))
   const told = [events(single), events(several)]
   await afterCut(single)
   await afterCut(several)
@@ -202,7 +195,7 @@ t.test('an event says which of two tasks was dropped', async (t) => {
 })
 
 t.test('a job waits a minute for its silent node, and an event says if it then runs twice', async (t) => {
-  const c = await withService(replicatedSpec(1, SLOW_JOB))
+  const c = await start(replicatedSpec(1, SLOW_JOB))
   const told = events(c)
   const started = (): number => c.tasks('db').filter(({ status }) => status.state === 'running').length
   await c.takeDown('n1')
@@ -215,7 +208,7 @@ t.test('a job waits a minute for its silent node, and an event says if it then r
 
 t.test('a job does not wait for a node that is drained or has shut down', async (t) => {
   for (const isDrained of [true, false]) {
-    const c = await withService(replicatedSpec(1, SLOW_JOB))
+    const c = await start(replicatedSpec(1, SLOW_JOB))
     await c.takeDown('n1')
     await c.clock.advance(5_000)
     await (isDrained ? c.setAvailability('n1', 'drain') : c.changeNode('n1', () => ({ stoppingTaskIds: [] })))
@@ -230,7 +223,7 @@ t.test('a run that may not restart fails only when its node has been silent for 
     [70_000, 'failed'],
   ] as const) {
     const given = { ...SLOW_JOB, TaskTemplate: { RestartPolicy: { Condition: 'none' } } } as const
-    const c = await withService(replicatedSpec(1, given))
+    const c = await start(replicatedSpec(1, given))
     const history = [{ number: 1, iteration: 0, startedMs: c.clock.wallMs() }]
     await c.changeService('db', () => ({
       jobStatus: { iteration: 0, lastExecution: '' },
@@ -243,7 +236,7 @@ t.test('a run that may not restart fails only when its node has been silent for 
 })
 
 t.test('a global job does not count as failed while one of its nodes is silent', async (t) => {
-  const c = await withService(replicatedSpec(1, { ...SLOW_JOB, Mode: { GlobalJob: {} } }))
+  const c = await start(replicatedSpec(1, { ...SLOW_JOB, Mode: { GlobalJob: {} } }))
   const jobStatus = { iteration: 0, lastExecution: formatTime(c.clock.wallMs()) }
   await c.write([updateTo({ ...c.store.byName('service', 'db')!, jobStatus })])
   const finishOthers = async (): Promise<void> => {
@@ -252,19 +245,4 @@ t.test('a global job does not count as failed while one of its nodes is silent',
     t.notMatch(listed(c).join('\n'), /job-failed/)
   }
   t.equal(await afterCut(c, finishOthers), 'stays')
-})
-
-t.test('with an older manager or worker, the task stops as before', async (t) => {
-  t.equal(await afterCut(await withService(replicatedSpec(3), 12)), 'stops')
-
-  const c = await withService(replicatedSpec(3))
-  const told = (level: number): readonly Task['desiredState'][] =>
-    new AssignmentSet('n1', { get: () => undefined }, level)
-      .complete(c.store)
-      .set.flatMap((one) => (one.kind === 'task' ? one.task.desiredState : []))
-  const downgrade = async (): Promise<void> => {
-    t.strictSame([told(12), told(OWN_FEATURE_LEVEL)], [['shutdown'], ['running']])
-    await c.changeNode('n1', () => ({ olderLevel: 12 }))
-  }
-  t.equal(await afterCut(c, downgrade), 'stops')
 })

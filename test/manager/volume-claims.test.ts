@@ -134,7 +134,7 @@ t.test(
 t.test(
   'a replica of a renamed service says that it lacks its data, also on a volume that it has borrowed',
   async (t) => {
-    const c = await start(spec([DATA], 2), { featureLevel: 7, volumesStay: true })
+    const c = await start(spec([DATA], 2))
     const writers = [1, 2].map((slot) => ({ service: 'db', slot }))
     await report(c, 'n1', { lineage: { ...firstLineage('data', 's1'), writers } })
     await report(c, 'n2', { lineage: { ...firstLineage('data', 's2'), writers: writers.slice(1) } })

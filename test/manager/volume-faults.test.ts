@@ -33,7 +33,7 @@ const shown = (c: SmallCluster) => volumeRenderer(c.store, () => undefined, c.cl
 
 /** The swarmd of n1 has stopped, and n2 reports the volume of n1. */
 async function foundTwice(): Promise<SmallCluster> {
-  const c = await start(spec([DATA]), { featureLevel: 11, volumesStay: true })
+  const c = await start(spec([DATA]))
   const lineage = granted(firstLineage('data', 's1'), { serviceName: 'db', slot: 1 }, '')
   await report(c, 'n1', { lineage })
   await setAway(c, true)
@@ -202,7 +202,7 @@ t.test('a date from the future neither keeps a copy fresh, nor makes it too old'
 })
 
 /** The volume on n1 and its copies on n2. Its record has the lineage `known`, and no survey follows. */
-async function copying(known: Lineage, checksReached = true) {
+async function copying(known: Lineage) {
   const c = await start(spec([DATA]))
   await report(c, 'n1', { lineage: known })
   const { clock } = c
@@ -216,10 +216,7 @@ async function copying(known: Lineage, checksReached = true) {
     })
     const near: Tunnel = new Tunnel(towards(() => far))
     const far: Tunnel = new Tunnel(towards(() => near))
-    const understood = JSON.stringify(command, (key, value) =>
-      key === 'reached' && !checksReached ? undefined : value,
-    )
-    void serveCommand({ volumes: nodeId === 'n1' ? source : target, clock }, JSON.parse(understood), far, signal)
+    void serveCommand({ volumes: nodeId === 'n1' ? source : target, clock }, structuredClone(command), far, signal)
     return near
   }, clock)
   const relayed: Pick<Links, 'during'> = { during: (_nodeIds, linked, work) => work({ detour: 'no link' }, linked) }
@@ -269,13 +266,4 @@ t.test('no copy or move takes data from a disk that was reset, also before a sur
     t.same([await copy(), await copy(0), copiedRows()], ['VOLUME_MISSING', 'VOLUME_MISSING', [23]], what)
     t.same(source.volumes.get('data')?.lineage, SNAPSHOT, 'the attempts do not make the data look newer')
   }
-})
-
-t.test('the leader refuses the copy of a reset disk if an older swarmd sends it', async (t) => {
-  const known = { ...SNAPSHOT, state: 5 }
-  const { setDisk, copy, copiedRows } = await copying(known, false)
-  setDisk(known, 23)
-  t.equal(await copy(), 'copied')
-  setDisk(known, 6)
-  t.same([await copy(), copiedRows()], ['VOLUME_MISSING', [23]])
 })

@@ -66,13 +66,12 @@ t.test('the wait ends when the volume is given up, or the service may run anywhe
   t.equal(await places(c), 'n3')
 })
 
-t.test('labels, the kind of mount and the age of the cluster decide whether a slot stays', async (t) => {
+t.test('labels and the kind of mount decide whether a slot stays', async (t) => {
   const driver = (Name: string, Options: Labels): MountSpec => ({
     ...DATA,
     VolumeOptions: { DriverConfig: { Name, Options } },
   })
-  const stay = { 'io.swarmctl.volumes': 'stay' }
-  const upgraded = { featureLevel: 5 }
+  const anywhere = { spec: { Labels: { 'io.swarmctl.volumes': 'anywhere' } } }
   const cases: readonly (readonly [string, boolean, ServiceSpec, Partial<Cluster>?])[] = [
     ['nfs', false, spec([driver('local', { type: 'NFS4', device: ':/x' })])],
     ['tmpfs', false, spec([driver('local', { type: 'tmpfs' })])],
@@ -82,10 +81,9 @@ t.test('labels, the kind of mount and the age of the cluster decide whether a sl
     ['a name for each node', false, spec([{ ...DATA, Source: 'd-{{.Node.Hostname}}' }])],
     ['a bind mount', false, spec([BIND])],
     ['a bind mount that stays', true, spec([BIND], 1, { 'io.swarmctl.binds': 'stay' })],
-    ['an upgraded cluster', false, spec([DATA]), upgraded],
-    ['an upgraded cluster with the setting', true, spec([DATA]), { ...upgraded, spec: { Labels: stay } }],
-    ['an upgraded cluster and a volume with copies', true, spec([COPIED]), upgraded],
-    ['a cluster with an older manager', false, spec([DATA], 1, stay), { featureLevel: 4 }],
+    ['a cluster with the setting anywhere', false, spec([DATA]), anywhere],
+    ['that cluster and a service that stays', true, spec([DATA], 1, { 'io.swarmctl.volumes': 'stay' }), anywhere],
+    ['a volume with copies', true, spec([COPIED])],
   ]
   for (const [name, isKept, given, cluster] of cases) {
     const c = await start(given, cluster)
@@ -94,18 +92,20 @@ t.test('labels, the kind of mount and the age of the cluster decide whether a sl
   }
 })
 
-t.test('no record exists while a manager is older; running tasks get theirs after the upgrade', async (t) => {
-  const c = await start(spec([DATA]), { featureLevel: 4 })
-  t.same([c.store.count('volume'), unboundTasks(c.store, 'n1')], [0, []])
-  const cluster = c.store.cluster()!
-  await c.write([{ kind: 'update', object: { ...cluster, featureLevel: 5 }, expectedVersion: cluster.meta.version }])
+/** A cluster as 0.1.0 has stored it: its task runs, and no record of the volume exists. */
+async function withoutRecord(): Promise<SmallCluster> {
+  const c = await start(spec([DATA]))
+  await c.write([{ kind: 'remove', objectKind: 'volume', id: record(c).id }])
+  return c
+}
+
+t.test('a running task whose volume has no record is due to get one', async (t) => {
+  const c = await withoutRecord()
   t.same(unboundTasks(c.store, 'n1'), c.running('db'))
 })
 
 t.test('after a restore, a running task gets no claim before its node has reported', async (t) => {
-  const c = await start(spec([DATA]), { featureLevel: 4 })
-  const cluster = c.store.cluster()!
-  await c.write([{ kind: 'update', object: { ...cluster, featureLevel: 6 }, expectedVersion: cluster.meta.version }])
+  const c = await withoutRecord()
   for (const transaction of newHistory(c.store, 'h')) await c.write(transaction)
   t.equal(unboundTasks(c.store, 'n1').length, 0)
   await c.changeNode('n1', () => ({ surveyedIn: 'h' }))

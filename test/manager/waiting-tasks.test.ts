@@ -14,7 +14,7 @@ const LATER: TaskSpec = { Placement: { Constraints: ['node.id==later'] } }
 const SMALL: NetworkSpec = { Name: 'net', IPAMOptions: { Configs: [{ Subnet: '10.9.0.0/28' }] } }
 
 async function start(test: Pick<typeof t, 'teardown'>, nodes: number, cluster: Partial<Cluster> = {}) {
-  const c = await SmallCluster.start({ nodes, cluster: { featureLevel: 12, ...cluster } })
+  const c = await SmallCluster.start({ nodes, cluster })
   test.teardown(() => c.stop())
   return c
 }
@@ -56,8 +56,8 @@ t.test('a neighbour that waits for the room of a database never gets it', async 
   ]
   const spec = { Name: 'default', Orchestration: { TaskHistoryRetentionLimit: 0 } }
   for (const [name, action] of Object.entries(cases)) {
-    for (const [at, service] of specs.entries()) {
-      const c = await start(t, 1, { spec, featureLevel: 11 + at })
+    for (const service of specs) {
+      const c = await start(t, 1, { spec })
       await c.create('db', service)
       await c.untilRunning('db', 1)
       await c.create('a-neighbour', service)

@@ -7,7 +7,6 @@ import { silentLog } from '../../src/lib/log.ts'
 import { validityOf } from '../../src/lib/net/x509-node.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { newest } from '../../src/manager/tasks/slots.ts'
 import { takeoverOf } from '../../src/manager/volumes/moves/recovery.ts'
 import { groupOf } from '../../src/manager/volumes/records/volume-users.ts'
@@ -21,7 +20,7 @@ const YEAR_MS = 365 * DAY_MS
 const ROUTE = { 'io.swarmctl.http': 'https://shop.example.com:80' }
 
 async function started(t: Test, nodes = 3): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ nodes, cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start({ nodes })
   t.teardown(() => c.stop())
   return c
 }

@@ -45,7 +45,7 @@ export function labelSites(services: Services, { cluster, objects = [] }: Surrou
     if (result?.kind !== 'applied') throw new Error(result?.message)
   }
   const Labels = { 'io.swarmctl.http.traefik-labels': 'on', ...cluster }
-  create(aCluster({ featureLevel: Number.MAX_SAFE_INTEGER, spec: { Name: 'default', Labels } }))
+  create(aCluster({ spec: { Name: 'default', Labels } }))
   for (const object of objects) create(object)
   for (const [name, labels] of Object.entries(services)) {
     create(aService(name, { spec: { ...aService(name).spec, Labels: labels }, httpRole: 'backend' }))

@@ -49,7 +49,7 @@ export async function startBackups(t: Test, schedule = 'never') {
     }))
   const own = store.cluster()!
   await cluster.write([
-    updateTo({ ...own, volumesStay: true, spec: { ...own.spec, Labels: { [SCHEDULE]: schedule } } }),
+    updateTo({ ...own, spec: { ...own.spec, Labels: { [SCHEDULE]: schedule } } }),
     { kind: 'create', object: aRepository({ servedUntilMs: clock.wallMs() }) },
   ])
   const shared = { ...cluster.context(random), commands: nodes, steps }

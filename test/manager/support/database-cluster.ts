@@ -56,7 +56,7 @@ export async function startDatabase(
   elsewhere: Found = 'empty',
   atHome: Found = 'original',
 ): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster: { volumesStay: true } })
+  const c = await SmallCluster.start()
   for (const Name of ['back', 'front'])
     await c.clock.wait(createNetwork(controlOf(c, Name), { Name }), 10_000, 'a request')
   for (const id of ['n1', 'n2', 'n3']) await finds(c, id, 'empty')

@@ -13,7 +13,6 @@ import {
   rollBackRelease,
   type StoredRelease,
 } from '../../../src/manager/control/stacks/store-release.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { nanos, SmallCluster } from './small-cluster.ts'
 
 export const CALLER: Caller = { identity: { kind: 'machine', name: 'root' }, from: '/run/swarmd.sock', node: 'n1' }
@@ -51,7 +50,7 @@ export class ReleasedStack {
   }
 
   static async start(test: { teardown(handler: () => Promise<void>): void }, seed = 1): Promise<ReleasedStack> {
-    const cluster = await SmallCluster.start({ seed, cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+    const cluster = await SmallCluster.start({ seed })
     test.teardown(() => cluster.stop())
     return new ReleasedStack(cluster)
   }

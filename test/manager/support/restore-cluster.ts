@@ -86,7 +86,7 @@ export class RestoreCluster extends NodeCommands {
   }
 
   static async start(t: Test): Promise<RestoreCluster> {
-    const made = new RestoreCluster(await SmallCluster.start({ nodes: 0, cluster: { volumesStay: true } }))
+    const made = new RestoreCluster(await SmallCluster.start({ nodes: 0 }))
     for (const id of ['n1', 'n2', 'n3']) await made.addNode(id)
     await made.c.write([{ kind: 'create', object: aRepository() }])
     made.elect()

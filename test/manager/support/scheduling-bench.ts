@@ -8,7 +8,6 @@ import { formatTime } from '../../../src/lib/time/clock.ts'
 import type { Controller } from '../../../src/manager/loop/controller.ts'
 import { isOverbooked } from '../../../src/manager/orchestrator/overbooked.ts'
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
 import { mayRun } from '../../../src/manager/tasks/slots.ts'
@@ -23,7 +22,7 @@ export class SchedulingBench {
   #nowMs = Date.parse('2026-01-02T00:00:00Z')
 
   /** Each node has 4 CPUs, 2 SSDs and 3 named GPUs. */
-  constructor(nodeIds: readonly string[], featureLevel = OWN_FEATURE_LEVEL) {
+  constructor(nodeIds: readonly string[]) {
     this.store.subscribe((events) => {
       for (const event of events) for (const key of this.#scheduler.affected(event, this.store)) this.#due.add(key)
     })
@@ -32,7 +31,7 @@ export class SchedulingBench {
       ...['a', 'b', 'c'].map((Value) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })),
     ]
     const description = { Resources: { NanoCPUs: 4e9, MemoryBytes: 8e9, GenericResources } }
-    const objects = [aCluster({ featureLevel, volumesStay: true }), ...nodeIds.map((id) => aNode(id, { description }))]
+    const objects = [aCluster(), ...nodeIds.map((id) => aNode(id, { description }))]
     this.#apply(objects.map((object) => ({ kind: 'create', object })))
     this.elect()
   }

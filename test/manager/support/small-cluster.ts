@@ -13,7 +13,6 @@ import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'
 import { formatTime } from '../../../src/lib/time/clock.ts'
 import { createControlLoops } from '../../../src/manager/control-loops.ts'
 import type { KeyedLoop } from '../../../src/manager/loop/keyed-loop.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { type StoreEvent, type Transaction, updateTo } from '../../../src/manager/store/types.ts'
 import { withLiveSpecs } from '../../../src/manager/tasks/live-specs.ts'
 import type { ObservedContainer } from '../../../src/worker/executor.ts'
@@ -79,7 +78,7 @@ export class SmallCluster extends SmallLeader {
     const made = new SmallCluster(options.seed)
     if (options.stalls) made.#awake = AwakeClock.of(made.machine)
     made.#awake?.setTimer(3_600_000, () => {}) // in a manager, Raft always has a timer pending
-    await made.write([{ kind: 'create', object: aCluster({ featureLevel: OWN_FEATURE_LEVEL, ...options.cluster }) }])
+    await made.write([{ kind: 'create', object: aCluster(options.cluster) }])
     for (let n = 1; n <= (options.nodes ?? 3); n++) await made.addNode(`n${n}`)
     made.elect()
     return made
@@ -328,7 +327,7 @@ export class SmallCluster extends SmallLeader {
 
 /**
  * `listens=80` in the image: the program listens there, and `listens=0` nowhere, or with `loopback` only on that address. With `late=9000`,
- * it begins this long after RUNNING. Without `listens`, the worker is too old to tell.
+ * it begins this long after RUNNING. Without `listens`, the worker reports no ports.
  */
 function portsOf(task: Task): Pick<TaskStatus, 'listeningPorts' | 'quickPorts' | 'missedPorts' | 'isOnLoopback'> {
   const { listens, start = 0, late, loopback } = behaviourOf(imageOf(task))

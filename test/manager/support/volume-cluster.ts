@@ -27,10 +27,7 @@ export function spec(Mounts: readonly MountSpec[], Replicas = 1, Labels: Labels 
 }
 
 /** Starts the service `db`, whose first slot is on n1. */
-export async function start(
-  given: ServiceSpec,
-  cluster: Partial<Cluster> = { volumesStay: true },
-): Promise<SmallCluster> {
+export async function start(given: ServiceSpec, cluster: Partial<Cluster> = {}): Promise<SmallCluster> {
   const c = await SmallCluster.start({ cluster })
   for (const { id } of c.store.list('node'))
     await c.changeNode(id, ({ description }) => ({ description: { ...description, VolumeProblem: '' } }))

@@ -23,7 +23,7 @@ import { equalsOne, type Filters, hasLabels } from '../filters.ts'
 /** @returns the new network's id */
 export async function createNetwork(context: ControlContext, spec: NetworkSpec): Promise<string> {
   const isLocal = isNodeLocal({ spec })
-  if (isLocal) validateNodeLocal(context.view, spec)
+  if (isLocal) validateNodeLocal(spec)
   else validateNetworkSpec(spec)
   const now = formatTime(context.clock.wallMs())
   const network: Network = {
