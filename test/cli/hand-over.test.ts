@@ -1,7 +1,6 @@
 // A deployment is judged by the state that it wants, and its plan gives the same answer.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { PlannedStack } from '../support/planned-stack.ts'
 import { quickTest, soakTest } from '../support/soak.ts'
 
@@ -73,14 +72,6 @@ soakTest('a new service takes the address that another no longer asks for', asyn
   await shop.deploy({ services: { b: fixed }, networks })
   t.same(await shop.deploy({ services: { a: fixed, b: free }, networks }), { refusal: '', replaced: {} })
   t.equal(shop.service('a').endpoint?.virtualIps[0]?.address, '10.9.0.2/24')
-})
-
-soakTest('a cluster with an older manager refuses a swap before it changes anything', async (t) => {
-  const shop = await PlannedStack.start(t, LEVELS.handOver - 1)
-  await shop.deploy({ services: { a: on(8001), b: on(8002) } })
-  const { refusal } = await shop.deploy({ services: { a: on(8002), b: on(8001) } })
-  t.match(refusal, "service shop_a: port '8002' is already in use by service 'shop_b'")
-  t.equal(shop.releases, 1)
 })
 
 quickTest('the plan refuses what the deployment refuses, and neither changes anything', async (t) => {

@@ -9,8 +9,8 @@ import { ServedCluster } from '../support/served-cluster.ts'
 const file = (steps: string, more = ''): string =>
   `services: {web: {image: "r.test/ok", pre_start: ${steps}, deploy: {update_config: {monitor: 300ms}}${more}}}\nvolumes: {data: {}}`
 
-async function serve(test: Pick<typeof t, 'teardown'>, featureLevel?: number) {
-  const served = await ServedCluster.start(test, featureLevel)
+async function serve(test: Pick<typeof t, 'teardown'>) {
+  const served = await ServedCluster.start(test)
   const stack = (words: string, stdin: string, environment = {}) =>
     served.swarmctl(['stack', ...words.split(' '), '-c', '-', 'shop'], { stdin, environment })
   return { served, stack }
@@ -38,13 +38,6 @@ t.test('on a terminal, a failed step of a new service ends with a next command',
   const { stderr } = await served.swarmctl(deploy, { stdin: file('[{image: broken}]'), isTTY: true })
   t.match(stderr, /Correct the cause and deploy again\. For details:\s+swarmctl stack ps --no-trunc shop\n$/)
   t.match((await served.swarmctl(['stack', 'ps', '--no-trunc', 'shop'])).stdout, /pre-start.*non-zero exit/)
-})
-
-t.test('a cluster below level 10 refuses every kind of step', async (t) => {
-  const { served, stack } = await serve(t, 9)
-  for (const steps of ['[{}]', '[{per_replica: true}]'])
-    t.match(await stack('deploy --resolve-image=never', file(steps)), { exitCode: 1, stderr: /level 10/ })
-  t.equal(served.cluster.store.count('service'), 0)
 })
 
 t.test(

@@ -5,7 +5,6 @@ import { writeFileSync } from 'node:fs'
 import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { type RunOptions, ServedCluster } from '../support/served-cluster.ts'
@@ -40,8 +39,8 @@ function once<T>(work: () => Promise<T>) {
   return { start, result: () => result }
 }
 
-async function serve(test: Pick<typeof t, 'teardown'>, featureLevel?: number) {
-  const served = await ServedCluster.start(test, featureLevel)
+async function serve(test: Pick<typeof t, 'teardown'>) {
+  const served = await ServedCluster.start(test)
   const { store } = served.cluster
   const stack = (words: string, options?: RunOptions): Promise<Ran> =>
     served.swarmctl(['stack', ...words.split(' ')], options)
@@ -274,12 +273,6 @@ quickTest('configs that are larger than a request are sent ahead of their releas
   t.equal(store.count('config'), 4)
 })
 
-quickTest('where the leader takes no objects, swarmctl creates and removes them', async (t) => {
-  const { deploy } = await serve(t, LEVELS.releaseObjects - 1)
-  t.match(await deploy(web('ok', 'configs: {old: {content: a}}')), { exitCode: 0, stdout: /Creating config shop_old/ })
-  t.match(await deploy(web('ok:v2'), '--prune'), { exitCode: 0, stdout: /is live\nRemoving config shop_old\n$/ })
-})
-
 quickTest('the plan shows when a pruned service goes', async (t) => {
   const { deploy, stack } = await serve(t)
   await deploy('services: {a: {image: ok}, db: {image: ok, volumes: ["data:/d"]}}\nvolumes: {data: {}}', '-d')
@@ -459,19 +452,6 @@ quickTest('diff and inspect show what releases consist of', async (t) => {
   const complete = async (...words: readonly string[]) =>
     (await served.swarmctl(['__complete', 'stack', ...words, ''])).stdout
   t.same([await complete('history'), await complete('rollback', 'shop')], ['shop\n', '1\tovertaken\n2\trunning\n'])
-})
-
-quickTest('an older cluster gets Docker’s requests, and refuses what needs a release before any change', async (t) => {
-  const { deploy, stack, store } = await serve(t, LEVELS.releases - 1)
-  for (const flag of ['--rollback-on-failure', '--message=x', '--keep-scale'])
-    t.match(await deploy(web('ok'), flag), {
-      exitCode: 1,
-      stderr: /needs a cluster .* feature level 10\. Nothing was changed/,
-    })
-  t.same(store.list('network'), [])
-  t.match(await deploy(web('ok')), { exitCode: 0, stdout: /converged\n$/ })
-  t.match(await stack('history shop'), { exitCode: 1, stderr: /needs feature level 10/ })
-  t.match(await stack('rm shop'), { exitCode: 0, stdout: /^Removing service shop_web/ })
 })
 
 quickTest('a message that is too long is refused before any change', async (t) => {

@@ -59,13 +59,6 @@ t.test('a run has anonymous volumes of its own, whether or not its service is de
   t.strictSame(await sources('tool'), { ...fresh, '/own': 'shop_anon-db.own.{{.Task.Slot}}' })
 })
 
-t.test('before the upgrade is finished, -v is refused and a run has no host name', async (t) => {
-  const { run } = await shop(t, `services: {web: {${LOCAL}, hostname: www}}`, 16)
-  t.match(await run('-v', '/srv:/srv', 'web'), { exitCode: 1, stderr: 'needs feature level 17' })
-  const { container } = await run('web')
-  t.strictSame([container?.Image, container?.Hostname], ['ok:latest', undefined])
-})
-
 t.test("a deployer's command gets neither a path of the node nor another stack's volume", async (t) => {
   const api = await rbacApi(t)
   const ContainerSpec = { Image: 'ok', Hostname: 'www' }

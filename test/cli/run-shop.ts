@@ -10,8 +10,8 @@ import { ServedCluster } from '../support/served-cluster.ts'
 
 export const LOCAL = 'image: ok, pull_policy: never'
 
-export async function shop(test: Test, text: string, level?: number) {
-  const served = await ServedCluster.start(test, level)
+export async function shop(test: Test, text: string) {
+  const served = await ServedCluster.start(test)
   const { store } = served.cluster
   // Only a node with a number has records in the data plane.
   await served.cluster.changeNode('n1', () => ({ number: 1 }))

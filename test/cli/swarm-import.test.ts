@@ -238,15 +238,13 @@ t.test('a network in the subnet of the ingress network gets a free one, and keep
 
 t.test('a cluster in which slots do not return gets a constraint instead, and keeps it', async (t) => {
   const { file } = await withData(t)
-  for (const old of [{ featureLevel: 5 }, { volumesStay: false }]) {
-    const to = await serve(t, 'n3', old)
+    const to = await serve(t, 'n3', { volumesStay: false })
     const { exitCode, stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
     t.equal(exitCode, 0, stderr)
     t.match(stdout, 'db: pinned to its data on n1')
     const { TaskTemplate } = to.cluster.store.byName('service', 'db')!.spec
     t.strictSame(TaskTemplate?.Placement?.Constraints, ['node.hostname == n1'])
     t.match(await to.must('swarm', 'import', '--apply', file), 'nothing to do')
-  }
 })
 
 t.test('a file of format 1 is imported whole, with a warning about its data', async (t) => {

@@ -75,7 +75,7 @@ t.test('the start fails with its cause on a Docker Engine, an old swarmd and a w
   headers = { Server: 'Docker/28.2.2 (linux)', Swarm: 'active/manager' }
   t.match(await start(), { exitCode: 1, stderr: /is a Docker Engine, and the page needs swarmd/ })
   headers = { Server: 'swarmd/0.2.0 (linux)', Swarm: 'active/manager' }
-  t.match(await start(), { exitCode: 1, stderr: /is too old for the page: upgrade it/ })
+  t.match(await start(), { exitCode: 1, stderr: /is swarmd 0\.2\.0/ })
   const manager = served.access.current
   t.teardown(() => void Object.assign(served.access, { current: manager }))
   served.access.current = { kind: 'worker', nodeId: 'n1', nodeAddress: '127.0.0.1', managers: [] }

@@ -20,8 +20,8 @@ const BROKER: ServiceSpec = {
 const stackOf = (Spec: ServiceSpec): DesiredStack => ({ services: [{ Spec }] }) as unknown as DesiredStack
 const labelsOf = ({ services }: DesiredStack): Labels => services[0]?.Spec.Labels ?? {}
 
-function moved({ spec = BROKER, FeatureLevel = 17, Action = 'create', names = NAMES } = {}): Labels {
-  const plan = { FeatureLevel, Actions: [{ Kind: 'service', Name: 'mq', Action, Changes: [] }] } as unknown as StackPlan
+function moved({ spec = BROKER, Action = 'create', names = NAMES } = {}): Labels {
+  const plan = { Actions: [{ Kind: 'service', Name: 'mq', Action, Changes: [] }] } as unknown as StackPlan
   const containers = names.map((hostname) => ({ service: 'mq', node: 'n1', hostname, endedMs: -1 }))
   return labelsOf(
     withMovedLabels(stackOf(spec), plan, { exposed: new Map(), current: [], installation: { containers }, nodes: [] }),
@@ -35,7 +35,6 @@ t.test('a new service gets the names in the order of its replicas, and a later u
 })
 
 t.test('no other service gets them', async (t) => {
-  t.same(moved({ FeatureLevel: 16 }), BROKER.Labels)
   t.same(moved({ Action: 'update' }), BROKER.Labels)
   t.same(moved({ names: [] }), BROKER.Labels)
   t.same(moved({ names: ['from-the-file'] }), BROKER.Labels)

@@ -33,10 +33,8 @@ const stackOf = (...specs: readonly ServiceSpec[]) =>
   ({ services: specs.map((Spec) => ({ Spec })) }) as unknown as DesiredStack
 
 /** The first `up` of the service `app`, which Compose has run on the node `old`. */
-function moved(given: ServiceSpec, { FeatureLevel = 14, Action = 'create', others = [] as ServiceSpec[] } = {}) {
-  const plan = {
-    FeatureLevel,
-    Actions: [{ Kind: 'service', Name: 'app', Action, Changes: [] }],
+function moved(given: ServiceSpec, { Action = 'create', others = [] as ServiceSpec[] } = {}) {
+  const plan = { Actions: [{ Kind: 'service', Name: 'app', Action, Changes: [] }],
   } as unknown as StackPlan
   const installation = { containers: [{ service: 'app', node: 'old', hostname: '', endedMs: 0 }] }
   const move = { exposed: new Map([['app', ['80']]]), current: [], installation, nodes: ['old', 'new'] }
@@ -69,9 +67,6 @@ t.test('a service that relies on its host prefers Compose’s node, and the plan
   t.equal(later.services[0]?.Spec.Labels?.[FORMER], 'old')
 })
 
-t.test('an older cluster gets neither label, and an unchanged job does not run again for one', async (t) => {
-  const { labels, said } = moved(bind('/proc'), { FeatureLevel: 13 })
-  t.equal(labels, undefined)
-  t.match(said, /may start on any node.*node\.hostname==old/)
+t.test('an unchanged job does not run again for one', async (t) => {
   t.same(moved({ Labels: {}, Mode: { ReplicatedJob: {} } }, { Action: 'none' }).labels, {})
 })

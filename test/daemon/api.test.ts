@@ -7,6 +7,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { OLDEST_LEVEL } from '../../src/api/feature-levels.ts'
 import { encodeFrame, STREAM } from '../../src/api/logs/log-frames.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { type Call, sendList } from '../../src/daemon/api/http/call.ts'
@@ -189,17 +190,6 @@ t.test('autolock has a key while it is on, a new one on request, and none while 
   t.equal(await update(false), '')
   t.equal(await update(false, '&rotateManagerUnlockKey=true'), '', 'nothing to rotate')
   for (const path of ['/swarm', '/info']) t.notMatch((await call('GET', path)).text, other.slice('SWMKEY-1-'.length))
-
-  const stored = cluster.store.cluster()!
-  cluster.apply([{ kind: 'update', object: { ...stored, featureLevel: 2 }, expectedVersion: stored.meta.version }])
-  const { Version, Spec } = (await call('GET', '/swarm')).json as { Version: { Index: number }; Spec: object }
-  t.match(
-    await call('POST', `/swarm/update?version=${Version.Index}`, {
-      ...Spec,
-      EncryptionConfig: { AutoLockManagers: true },
-    }),
-    { status: 400, message: /autolock needs feature level 3 and the cluster is at 2: upgrade swarmd/ },
-  )
 })
 
 t.test('a locked manager answers that it is locked', async (t) => {
@@ -450,7 +440,7 @@ t.test('a follower forwards writes and answers reads', async (t) => {
   t.equal(leader.cluster.store.count('service'), 0)
 })
 
-t.test('a follower forwards in a version that an older leader accepts', async (t) => {
+t.test('a follower forwards in a version that every leader accepts', async (t) => {
   const { follower, forwarded } = await serveFollower(t)
   await follower.call('POST', '/v1.55/services/create', SERVICE)
   await follower.call('DELETE', '/v1.41/services/web')
@@ -752,7 +742,7 @@ t.test('events of the engine and of the cluster are one stream', async (t) => {
 t.test('a change of leader is an event of both nodes', async (t) => {
   const { socket, cluster, server } = await serveSwarm(t)
   cluster.apply([
-    { kind: 'create', object: aNode('m2', { manager: { raftId: '2', address: 'm2:2377', featureLevel: 1 } }) },
+    { kind: 'create', object: aNode('m2', { manager: { raftId: '2', address: 'm2:2377', featureLevel: OLDEST_LEVEL } }) },
   ])
   const stream = await open(socket, '/events')
   await stream.until(/container/)

@@ -92,11 +92,10 @@ t.test('a record that waits never reaches another cluster', async (t) => {
   t.same([inFile.length, stored().length], [1, 0])
 })
 
-t.test('on a worker, below level 9 and at the end, records go to the file', async (t) => {
+t.test('on a worker and at the end, records go to the file', async (t) => {
   const { clock, cluster, recorder, inFile, stored } = await started()
-  cluster.store.restore(9, [{ ...cluster.store.cluster()!, featureLevel: 8 }])
-  recorder.add(record({}))
   cluster.current = { kind: 'worker', nodeId: 'w', nodeAddress: '', managers: [] }
+  recorder.add(record({}))
   recorder.add(record({ Outcome: 'done' }))
   recorder.add(record({}))
   await clock.advance(1000)

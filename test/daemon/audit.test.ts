@@ -262,10 +262,3 @@ t.test('no record holds a value', async (t) => {
   for (const value of [CANARY, btoa(CANARY), rootCa.joinTokens.worker, 'SWMTKN', 'PRIVATE KEY'])
     t.notOk(text.includes(value), value)
 })
-
-t.test('below feature level 9 a change has no record in the store', async (t) => {
-  const { admin, cluster } = await rbacApi(t)
-  cluster.store.restore(9, [{ ...cluster.store.cluster()!, featureLevel: 8 }])
-  t.equal((await admin.ask('POST', '/secrets/create', { body: { Name: 'a', Data: 'YQ==' } })).status, 201)
-  t.equal(cluster.store.count('audit'), 0)
-})

@@ -34,12 +34,6 @@ function atEngines({ leader, follower, worker }: ServedAuthorizer): readonly str
   return [leader, follower, worker].flatMap(({ received }) => received.map(({ request }) => request))
 }
 
-/** As while a manager of the last release takes part. */
-function lowerLevel(cluster: ApiCluster): void {
-  const object = { ...cluster.store.cluster()!, featureLevel: 8 }
-  cluster.apply([{ kind: 'update', object, expectedVersion: object.meta.version }])
-}
-
 function head(request: string, headers = '', body = ''): string {
   return `${request} HTTP/1.1\r\nHost: docker\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`
 }
@@ -222,16 +216,14 @@ t.test('case 9: the leader checks a forwarded request by its caller, whatever th
   t.ok(leader.cluster.store.byName('service', 'shop_web'))
 })
 
-t.test('the leader refuses a caller that it cannot read, and a nameless one once there are roles', async (t) => {
+t.test('the leader refuses a caller that it cannot read, and a nameless one', async (t) => {
   const { leader, follower } = await withUser(t)
   const control = follower.cluster.leaderSocket
   const status = async (headers: Record<string, string>) =>
     (await ask(control, 'GET', '/forwarded/swarm/unlockkey', { headers })).status
   t.equal(await status({}), 403)
   t.equal(await status(FORGED), 200, 'the control port believes a manager')
-  lowerLevel(leader.cluster)
-  t.equal(await status({}), 200, 'from an older follower')
-  t.equal(await status(AS_CI), 403, 'an older follower has passed on the header of --as')
+  t.equal(await status(AS_CI), 403, 'the header of --as names no caller')
   for (const header of ['', '{}', '{"identity":{"kind":"robot","name":"a"},"from":"","node":""}']) {
     t.equal(await status({ 'x-swarmd-caller': header }), 403, header)
   }
@@ -320,8 +312,6 @@ t.test('--as gives an admin the rights of a user, and nobody more than he has', 
   t.match(await refusal(ci, 'boss'), /only an admin may try/)
   for (const name of ['nobody', '', 'c\ni']) t.match(await refusal(leader.socket, name), /there is no user/, name)
   t.match(await refusal(worker.socket, 'ci'), /only managers know users/)
-  lowerLevel(leader.cluster)
-  t.match(await refusal(leader.socket, 'ci'), /upgrade swarmd on every manager/)
   t.ok(leader.cluster.store.byName('service', 'shop_web'))
   t.same(leader.received, [])
 })

@@ -3,7 +3,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { NodeCommand } from '../../src/api/messages/node-command.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { secretsOf } from '../../src/daemon/support/redact.ts'
@@ -203,10 +202,4 @@ t.test('off removes the record and the local copies, and names a node that keeps
 t.test('a schedule that is never due is refused', async (t) => {
   const ran = await served.swarmctl(['swarm', 'update', '--label-add', 'io.swarmctl.backups.schedule=0 3 30 2 *'])
   t.match(ran, { exitCode: 1, stderr: 'is never due' })
-})
-
-t.test('a cluster with an older manager gets no repository', async (t) => {
-  const older = await ServedCluster.start(t, LEVELS.backups - 1)
-  const ran = await older.swarmctl(['backup', 'init', '/srv/b', ...key.split(' ')])
-  t.match(ran, { exitCode: 1, stderr: 'upgrade swarmd on every manager first' })
 })

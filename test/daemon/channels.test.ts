@@ -4,7 +4,6 @@ import { writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import { httpSender } from '../../src/daemon/notify/http-sender.ts'
 import { secretsOf } from '../../src/daemon/support/redact.ts'
@@ -165,12 +164,4 @@ t.test('a stack without services gets a warning, because its name may be mistype
   await own.swarmctl('service create -d --no-resolve-image --label=com.docker.stack.namespace=shop ok'.split(' '))
   const ran = await own.swarmctl('notify create --type=slack --stack=shop,shpo ops'.split(' '), { stdin: address })
   t.match(ran, { exitCode: 0, stderr: /^warning: the stack shpo has no service[^\n]*\n"swarmctl/ })
-})
-
-t.test('no channel is created while a manager is too old for it', async (t) => {
-  const old = await ServedCluster.start(t, LEVELS.notifications - 1)
-  t.match(await old.swarmctl(['notify', 'create', '--type', 'slack', 'ops'], { stdin: address }), {
-    exitCode: 1,
-    stderr: 'a notification channel needs feature level 11 and the cluster is at 10',
-  })
 })

@@ -1,66 +1,22 @@
-// The cluster's settings through swarmctl and the API: no command drops them by accident, a new one waits for the oldest manager, and a
-// stored one never blocks an unrelated command.
+// The cluster's settings through swarmctl and the API: no command drops them by accident, and a stored one never blocks an unrelated command.
 
 import t from 'tap'
-import { settingsIn } from '../../src/api/settings/table.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { newAgeKey } from '../../src/lib/crypto/age-file.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { swarmctl } from '../cli/compose-run.ts'
 import { ask } from '../support/api-client.ts'
 import { type serveApi, serveSwarm } from '../support/served-api.ts'
 
-async function start(test: Parameters<typeof serveApi>[0], Labels: Labels, featureLevel = OWN_FEATURE_LEVEL) {
+async function start(test: Parameters<typeof serveApi>[0], Labels: Labels) {
   const { folder, socket, cluster } = await serveSwarm(test)
   const stored = () => cluster.store.cluster()!
-  const setLevel = (level: number, labels = stored().spec.Labels ?? {}): void => {
-    const object = { ...stored(), featureLevel: level, spec: { ...stored().spec, Labels: labels } }
-    cluster.apply([{ kind: 'update', object, expectedVersion: object.meta.version }])
-  }
-  setLevel(featureLevel, Labels)
+  cluster.apply([updateTo({ ...stored(), spec: { ...stored().spec, Labels } })])
   const run = (line: string) => swarmctl(line.split(' '), { HOME: folder, DOCKER_HOST: `unix://${socket}` })
-  return { socket, cluster, stored, setLevel, run }
+  return { socket, cluster, stored, run }
 }
 
 const ACCEPTED = { stderr: '' }
-const needs = (level: number) => ({ stderr: new RegExp(`needs feature level ${level} and the cluster is at`) })
-
-t.test('a setting is refused until every manager knows it', async (t) => {
-  const { run, setLevel } = await start(t, {}, 4)
-  const lines = [
-    'swarm update --backup-to /backups',
-    'swarm update --label-add io.swarmctl.volumes=stay',
-    'swarm update --label-add io.swarmctl.http=off',
-    'swarm update --label-add io.swarmctl.clean-up=.5h',
-    'service create -d --no-resolve-image --name a --label io.swarmctl.volumes=stay busybox',
-    'service create -d --no-resolve-image --name b --mount src=v,dst=/v,volume-label=io.swarmctl.copies=1 busybox',
-  ]
-  for (const line of lines) t.match(await run(line), needs(5), line)
-  t.has(await run('swarm update --label-add io.swarmctl.clean-up=1.5h --label-add site=a'), { exitCode: 0 })
-  setLevel(5)
-  for (const line of lines) t.has(await run(line), line.includes('clean-up') ? { exitCode: 0 } : ACCEPTED, line)
-  setLevel(4)
-  for (const line of [
-    'swarm join-token --rotate worker',
-    'service scale -d b=0',
-    'swarm update --label-rm io.swarmctl.http',
-  ])
-    t.has(await run(line), ACCEPTED, `stored settings do not block ${line}`)
-})
-
-t.test('each level has only the settings that its released managers know', (t) => {
-  const upTo = (level: number): string =>
-    settingsIn('cluster')
-      .filter((setting) => setting.level <= level)
-      .map(({ label }) => label.replace('io.swarmctl.', ''))
-      .join(' ')
-  t.equal(
-    upTo(4),
-    'rebalance rebalance.after rebalance.at-once task-docker-socket host-access clean-up clean-up.on-pressure ingress-subnet',
-  )
-  t.equal(upTo(5).split(' ').length, 23)
-  t.end()
-})
 
 t.test('a stored setting that this version cannot read blocks no other command', async (t) => {
   const strange = { 'io.swarmctl.future': 'on', 'io.swarmctl.rebalance': 'always', 'io.swarmctl.backup.every': '1h' }

@@ -1,5 +1,6 @@
 // Certificates from an external CA, over real HTTPS: joins, renewals, and rotations to its root and away from it.
 
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { X509Certificate } from 'node:crypto'
 import t from 'tap'
 import type { Cluster } from '../../src/api/objects.ts'
@@ -29,13 +30,13 @@ function aManager(t: { teardown: (end: () => void) => void }) {
   const server = new CfsslServer()
   t.teardown(() => server.stop())
   const store = new Store()
-  const cluster = createCluster({ wallMs, random, featureLevel: 3 })
+  const cluster = createCluster({ wallMs, random, featureLevel: OWN_FEATURE_LEVEL })
   const keyPem = createKey()
   const { node, certPem } = createFirstNode({
     cluster,
     requestPem: createRequest({ keyPem, subject: { commonName: 'x' } }),
     availability: 'active',
-    manager: { raftId: 'r1', address: '10.0.0.1:2377', featureLevel: 3 },
+    manager: { raftId: 'r1', address: '10.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL },
     address: '10.0.0.1',
     wallMs,
     random,

@@ -157,10 +157,3 @@ t.test('swarm import points to the setting for swarm-cronjob', async (t) => {
   const [note] = notTaken(file, { swarm: {}, nodes: [], services: new Set() })
   t.match(note, /^services prune: .*io.swarmctl.schedules.swarm-cronjob=on/)
 })
-
-t.test('while a manager is too old, schedules and runs are refused', async (t) => {
-  const old = store.cluster()!
-  cluster.apply([{ kind: 'update', object: { ...old, featureLevel: 9 }, expectedVersion: old.meta.version }])
-  t.match(await create('early', '@daily'), { exitCode: 1, stderr: 'needs feature level 10' })
-  t.match(await run('job run once'), { exitCode: 1, stderr: 'needs feature level 10' })
-})

@@ -132,10 +132,9 @@ t.test('prune-logs fails for a name that neither a service nor a kept log has', 
   })
 })
 
-t.test('a node that is down or too old is named, and the other logs arrive', async (t) => {
-  await cluster.addNode('old', { olderLevel: 10 })
+t.test('a node that is down is named, and the other logs arrive', async (t) => {
   await cluster.takeDown('n2')
-  const stderr = 'warning: kept logs are missing from n2: it is down; old: its swarmd is too old to keep logs\n'
+  const stderr = 'warning: kept logs are missing from n2: it is down\n'
   t.match(await logs('gone'), { exitCode: 0, stdout: /farewell/, stderr })
   t.match((await logs('never')).stderr, 'no such task or service: never; kept logs are missing from n2')
   await cluster.bringBack('n2')

@@ -1,4 +1,4 @@
-// `service logs --grep`: a worker and, for an older worker, the leader find the same lines.
+// `service logs --grep`: the lines that a worker finds.
 
 import t, { type Test } from 'tap'
 import { encodeFrame, framesOf, messageOf, STREAM } from '../../src/api/logs/log-frames.ts'
@@ -30,20 +30,17 @@ async function messages(chunks: AsyncIterable<Uint8Array>): Promise<string[]> {
   return all
 }
 
-async function serve(t: Test, isOld: boolean): Promise<ServedCluster> {
+async function serve(t: Test): Promise<ServedCluster> {
   const served = await ServedCluster.start(t)
   await served.cluster.create('web', replicatedSpec(1))
   await served.cluster.untilRunning('web', 1)
-  if (isOld) await served.cluster.changeNode('n1', () => ({ olderLevel: 10 }))
   const log = engineLog(['error 1', 'fine', 'ERROR 2', 'error 3', 'fine'].map((text, at) => [at + 1, text]))
-  served.access.logs = (_, options) =>
-    isOld ? log(options) : new LogSearch(new SystemClock()).read(log, options, signal)
+  served.access.logs = (_, options) => new LogSearch(new SystemClock()).read(log, options, signal)
   return served
 }
 
-for (const isOld of [false, true])
-  t.test(`--grep comes before --tail and sees only the message, on ${isOld ? 'an older' : 'a'} worker`, async (t) => {
-    const served = await serve(t, isOld)
+t.test('--grep comes before --tail and sees only the message', async (t) => {
+    const served = await serve(t)
     const found = async (...flags: string[]): Promise<string> =>
       (await served.swarmctl(['service', 'logs', ...flags, 'web'])).stdout.replace(/^.*\| /gm, '')
     t.equal(await found('--grep', 'error'), 'error 1\nerror 3\n')
@@ -53,7 +50,7 @@ for (const isOld of [false, true])
   })
 
 t.test('a bad pattern is refused with its cause', async (t) => {
-  const served = await serve(t, false)
+  const served = await serve(t)
   const refusal = async (...flags: string[]) => (await served.swarmctl(['service', 'logs', ...flags, 'web'])).stderr
   t.match(await refusal('--grep', 'a('), 'invalid pattern "a(": missing closing )')
   t.match(await refusal('--grep', '(a)\\1'), 'invalid escape sequence')

@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { ask } from '../support/api-client.ts'
 import { serveApi } from '../support/served-api.ts'
 
@@ -62,10 +61,6 @@ t.test('an invalid one is refused with Docker’s text, and changes nothing', as
     [{ Driver: 'absent', Scope: 'swarm' }, 404, /^plugin "absent" not found$/],
   ]
   for (const [body, status, message] of cases) t.match(await create(body), { status, message }, JSON.stringify(body))
-  const stored = cluster.store.cluster()!
-  const object = { ...stored, featureLevel: LEVELS.nodeLocalNetworks - 1 }
-  cluster.apply([{ kind: 'update', object, expectedVersion: stored.meta.version }])
-  t.match(await create(MACVLAN), { status: 400, message: /driver macvlan needs feature level 7/ })
   t.equal(cluster.store.count('network'), 0)
   t.notMatch(engine.seen.join(), 'POST')
 })

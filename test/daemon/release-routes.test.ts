@@ -1,7 +1,6 @@
 // The routes of releases: their answers, their limits, who may do what, and what the audit log and the events say.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { Release, Revision } from '../../src/api/objects.ts'
 import type { Role } from '../../src/api/rbac/rights.ts'
@@ -82,22 +81,6 @@ t.test('a bad request is refused with its cause, and changes nothing', async (t)
   for (const [body, status, message] of cases) t.match(await ci.ask('POST', RELEASES, { body }), { status, message })
   t.match(await ci.ask('GET', `/swarmd/stacks/${'s'.repeat(256)}/releases`), { status: 400, message: /stack's name/ })
   t.same(objects(), before)
-})
-
-t.test('below the feature level of releases, every route answers 501 and the plan names no release', async (t) => {
-  const { cluster, ci, releases } = await start(t)
-  const stored = cluster.store.cluster()!
-  const object = { ...stored, featureLevel: LEVELS.releases - 1 }
-  cluster.apply([{ kind: 'update', object, expectedVersion: stored.meta.version }])
-  for (const [method, path] of [
-    ['GET', RELEASES],
-    ['GET', `${RELEASES}/1`],
-    ['POST', RELEASES],
-    ['DELETE', RELEASES],
-    ['POST', '/swarmd/stacks/shop/rollback'],
-  ] as const)
-    t.match(await ci.ask(method, path), { status: 501, message: /upgrade swarmd on every manager/ })
-  t.equal((await releases.plan([web(1)])).Release, undefined)
 })
 
 t.test('after the removal of its history, a running release creates nothing more', async (t) => {

@@ -104,7 +104,7 @@ t.test('tasks are replaced when their service gains or loses a role, not when it
   t.same([isDirty({}, VIEWER), isDirty(VIEWER, {}), isDirty(VIEWER, { [ROLE]: 'operator' })], [true, true, false])
 })
 
-t.test('a task with a role is replaced if an older leader has created it', async (t) => {
+t.test('a stored task with a role is replaced if it lacks the role’s socket', async (t) => {
   const service = aService('s', { spec: spec(VIEWER), specVersion: 2 })
   const task = newTask(
     service,
@@ -137,11 +137,4 @@ t.test('case 39: only admins give, change or take a role, also by a rollback', a
   }
   t.match(await update(dev, confined, '&rollback=previous'), { status: 403 })
   t.has(stored().spec.Labels, confined)
-})
-
-t.test('a role needs every manager to know it', async (t) => {
-  const old = await rbacApi(t)
-  const stored = old.cluster.store.cluster()!
-  old.cluster.apply([{ kind: 'update', object: { ...stored, featureLevel: 8 }, expectedVersion: stored.meta.version }])
-  t.match(await old.admin.ask('POST', '/services/create', { body: spec(VIEWER) }), { message: /needs feature level 9/ })
 })

@@ -120,7 +120,7 @@ t.test('a worker, an older swarmd and a Docker Engine are named as such', async 
   served.access.nodeStatus = () => ({ NoLeaderSince: Since, Resumes: true, Tasks: [{ ...task, ResumedAt: Since }] })
   t.match(await status(), { stdout: /it resumes the tasks.*web\.1 .*; resumed .* ago\n$/s })
   for (const [Server, stderr] of [
-    ['swarmd/0.1.0 (linux)', /too old for status/],
+    ['swarmd/0.1.0 (linux)', /is swarmd 0\.1\.0/],
     ['Docker/28.5.1 (linux)', /is a Docker Engine/],
   ] as const) {
     const socket = join(served.folder, Server.slice(0, 6))

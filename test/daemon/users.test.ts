@@ -10,6 +10,7 @@ import type { UserJson } from '../../src/api/rbac/user-json.ts'
 import type { SwarmSpec } from '../../src/api/spec.ts'
 import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { newUser, relabelled, userNamed } from '../../src/manager/rbac/users.ts'
+import { removalOf } from '../../src/manager/store/types.ts'
 import { open } from '../support/api-client.ts'
 import { type Client, type RbacApi, rbacApi } from '../support/rbac-api.ts'
 
@@ -34,9 +35,14 @@ async function writeLabels(client: Client, change: (labels: SwarmSpec['Labels'])
   return (await client.ask('POST', `/swarm/update?version=${Version.Index}`, { body })).status
 }
 
-function setLevel({ cluster }: RbacApi, featureLevel: number): void {
-  const stored = cluster.store.cluster()!
-  cluster.apply([{ kind: 'update', object: { ...stored, featureLevel }, expectedVersion: stored.meta.version }])
+/** Turns the users into the labels as which stored clusters of early releases have them. */
+function storeAsLabels({ cluster }: RbacApi): void {
+  const users = cluster.store.list('user')
+  const labels = users.map(({ name, certificate }) => {
+    const { serial, root, until, addresses } = certificate!
+    return [`io.swarmctl-access.${name}`, `serial=${serial},root=${root},until=${until},address=${addresses[0]}`] as const
+  })
+  cluster.apply([relabelled(cluster.store.cluster()!, Object.fromEntries(labels)), ...users.map(removalOf)])
 }
 
 t.test('a user is created, listed, inspected, changed and removed', async (t) => {
@@ -252,8 +258,8 @@ t.test('nobody grants for longer than he has', async (t) => {
 
 t.test('case 37: the labels of the cluster revive, raise and extend no access', async (t) => {
   const own = await rbacApi(t)
-  setLevel(own, 8)
   const [day, gone] = [await own.exported('day', '--expiry', '24h'), await own.exported('gone')]
+  storeAsLabels(own)
   const kept = own.cluster.store.cluster()?.spec.Labels ?? {}
   await own.admin.swarmctl('context', 'revoke', 'gone')
   const label = 'io.swarmctl-access.day'
@@ -262,37 +268,12 @@ t.test('case 37: the labels of the cluster revive, raise and extend no access', 
   t.same(own.cluster.store.cluster()?.spec.Labels, { [label]: kept[label], own: 'label' })
   t.match(await roleOf(gone), { code: 1, stderr: /was revoked/ })
 
-  setLevel(own, 9)
   await own.admin.swarmctl('user', 'update', '--role', 'deployer', '--all-stacks', 'day')
   t.equal(await writeLabels(own.admin, () => forged), 200)
   t.same(own.cluster.store.cluster()?.spec.Labels, { own: 'label' })
   t.match(await roleOf(day), { stdout: 'deployer (all)\n' })
   const { version } = own.cluster.store.cluster()!.meta
   t.match(await day.ask('POST', `/swarm/update?version=${version}`, { body: { Labels: forged } }), { status: 403 })
-})
-
-t.test('below level 9, accesses are labels that older managers read, and there are no roles', async (t) => {
-  const old = await rbacApi(t)
-  setLevel(old, 8)
-  const addresses = ['--address', `tcp://127.0.0.1:${old.port}`, '--address', 'tcp://b.example:2376']
-  const alice = await old.exported('alice', ...addresses)
-  const labels = () => old.cluster.store.cluster()?.spec.Labels
-  t.match(
-    labels()?.['io.swarmctl-access.alice'],
-    /^serial=\w+,root=\w+,until=[^,]+,address=tcp:\/\/127[^,]+,others=tcp:\/\/b/,
-  )
-  t.match(await roleOf(alice), { stdout: 'admin (all)\n' })
-  t.match((await alice.swarmctl('user', 'ls')).stdout, /\nalice +admin +\(all\)/)
-  for (const words of [
-    ['create', 'bob', '--role', 'viewer'],
-    ['update', 'alice', '--role', 'viewer'],
-  ]) {
-    t.match(await alice.swarmctl('user', ...words), { code: 1, stderr: /needs feature level 9/ })
-  }
-  await old.exported('bob')
-  t.match(await alice.swarmctl('user', 'rm', 'bob'), { code: 0 })
-  t.match(await old.admin.swarmctl('context', 'revoke', 'alice'), { code: 0 })
-  t.same([labels(), old.cluster.store.count('user')], [{}, 0])
 })
 
 t.test('a context names this manager first, then the others that serve the API', async (t) => {
@@ -351,7 +332,7 @@ t.test('addresses and users have limits', async (t) => {
   t.match(await own.admin.swarmctl('user', 'create', 'hh', '--role', 'viewer'), { stderr: /1000 users/ })
 })
 
-t.test('an address that an older manager has accepted and no URL parser takes does not stop the others', async (t) => {
+t.test('a stored address that no URL parser takes does not stop the others', async (t) => {
   const own = await rbacApi(t)
   const alice = await own.exported('alice')
   const label = 'serial=1,root=x,until=2099-01-01T00:00:00Z,address=tcp://999.1.1.1:99999'
@@ -359,18 +340,13 @@ t.test('an address that an older manager has accepted and no URL parser takes do
   t.match(await roleOf(alice), { code: 0 })
 })
 
-t.test('durations take days, in labels only when every manager understands them', async (t) => {
+t.test('durations take days, also in labels', async (t) => {
   const own = await rbacApi(t)
   const commands = [
     ['swarm', 'update', '--label-add', 'io.swarmctl.clean-up=7d'],
     ['service', 'create', '-d', '--no-resolve-image', '--label', 'io.swarmctl.restart.max-delay=1d12h', 'x'],
   ]
-  setLevel(own, 8)
-  for (const words of commands) {
-    t.match(await own.admin.swarmctl(...words), { code: 1, stderr: /with days or weeks needs feature level 9/ })
-  }
   t.match(await own.admin.swarmctl('swarm', 'update', '--cert-expiry', '30d'), { code: 0 })
   t.equal(own.cluster.store.cluster()?.spec.CAConfig?.NodeCertExpiry, 720 * 3600e9)
-  setLevel(own, 9)
   for (const words of commands) t.match(await own.admin.swarmctl(...words), { code: 0 })
 })

@@ -154,11 +154,10 @@ t.test('lines of forgotten tasks have their slot, and share one tail', async (t)
   t.equal(buffer.longestTail, 3)
 })
 
-t.test('the headers tell which nodes are missing, and whether the search was ignored', async (t) => {
-  t.strictSame(gapsOf({ headers: {} }, ''), {})
-  t.strictSame(gapsOf({ headers: {} }, 'x'), { isUnfiltered: true })
-  const headers = { 'x-swarmd-grep': '1', 'x-swarmd-missing': encodeURIComponent('n2: a+b & 5%') }
-  t.strictSame(gapsOf({ headers }, 'x'), { missing: 'n2: a+b & 5%' })
+t.test('the headers tell which nodes are missing', async (t) => {
+  t.strictSame(gapsOf({ headers: {} }), {})
+  const headers = { 'x-swarmd-missing': encodeURIComponent('n2: a+b & 5%') }
+  t.strictSame(gapsOf({ headers }), { missing: 'n2: a+b & 5%' })
 })
 
 t.test('a gap closes when one of its nodes is back, not when its reason changes or another opens', async (t) => {

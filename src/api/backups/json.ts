@@ -22,8 +22,8 @@ export interface RepositoryJson {
   readonly HasOtherPassword?: true
   /** the nodes that cannot use the repository */
   readonly Problems: readonly NodeProblemJson[]
-  /** the data that no run can store; absent before 0.5.0 */
-  readonly LeftOut?: readonly RunVolumeJson[]
+  /** the data that no run can store */
+  readonly LeftOut: readonly RunVolumeJson[]
 }
 
 /** The answer of `GET /swarmd/backups/password`. The files open only with the user's password. */

@@ -28,8 +28,8 @@ export interface RestoreJson {
   /** `begun`, or `planned` in a dry run. `running` and `done` say that an earlier request has asked for the same. */
   readonly State: 'planned' | 'begun' | 'running' | 'done'
   readonly Volumes: readonly RestoredVolumeJson[]
-  /** the names of those `Volumes` that the request has not named; absent before 0.5.0 */
-  readonly Unnamed?: readonly string[]
+  /** the names of those `Volumes` that the request has not named */
+  readonly Unnamed: readonly string[]
   /** what the user may not expect, such as a volume that is left as it is */
   readonly Notes: readonly string[]
 }

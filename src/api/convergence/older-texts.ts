@@ -1,11 +1,10 @@
-// The only module that parses message texts. Docker and older versions of swarmd send only a message, so each function prefers the typed
-// field and falls back to the text. The patterns match what released programs write: do not update them when our wording changes.
+// The only module that parses message texts. Docker's tasks, and stored ones of earlier releases, have only a message, so each function
+// prefers the typed field and falls back to the text. The patterns match what released programs write: do not update them when our wording
+// changes.
 
 import type { TaskOrigin, TaskStatus, UpdateProgress } from '../objects.ts'
 import { type AwaitedService, type TaskWait, UNTIL_WORDS } from '../observe/task-wait.ts'
-import type { ReleaseStepJson } from '../releases/json.ts'
 import type { ServiceJson } from '../responses/docker-json.ts'
-import type { VolumeJson } from '../volumes/json.ts'
 
 export interface UpdateWait {
   readonly waitsFor: NonNullable<UpdateProgress['waitsFor']>
@@ -22,10 +21,9 @@ export function schedulerWait({ wait, error }: Pick<TaskStatus, 'wait' | 'error'
 
 /** What the service's update waits for; undefined if it is not waiting. */
 export function updateWait({ UpdateStatus, UpdateWaitsFor }: ServiceJson): UpdateWait | undefined {
+  if (!UpdateWaitsFor) return undefined
   const { Message = '' } = UpdateStatus ?? {}
-  const reason = /^(?:update|rollback) waits: (.+)$/s.exec(Message)?.[1]
-  if (UpdateWaitsFor) return { waitsFor: UpdateWaitsFor, reason: reason ?? Message }
-  return reason === undefined ? undefined : { waitsFor: 'node', reason }
+  return { waitsFor: UpdateWaitsFor, reason: Message.replace(/^(?:update|rollback) waits: /, '') }
 }
 
 /**
@@ -51,17 +49,6 @@ export function isMisplaced(status: Pick<TaskStatus, 'isMisplaced' | 'message'>)
 export function wasNeverHealthy({ state, message, error, cause }: Pick<TaskStatus, Told>): boolean {
   if (state !== 'failed') return false
   return cause?.HealthCheck?.NeverPassed ?? (message === 'starting' && error.includes('unhealthy container'))
-}
-
-/** Whether the step failed because the release timed out. */
-export function hasTimedOut({ TimedOut, Reason = '' }: ReleaseStepJson): boolean {
-  return TimedOut ?? Reason.startsWith('not converged after ')
-}
-
-/** Whether the last attempt to bring the volume to this node has failed. */
-export function hasFailedOn({ Problem }: VolumeJson, node: string): boolean {
-  if (!Problem) return false
-  return Problem.Node === undefined ? Problem.Message.includes(`node ${node} has failed`) : Problem.Node === node
 }
 
 type Told = 'state' | 'message' | 'error' | 'cause'

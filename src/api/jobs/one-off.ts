@@ -31,15 +31,15 @@ export interface OneOffRequest {
   readonly Cmd?: readonly string[]
   /** replaces the entrypoint of the service and of its image; `['']` means none */
   readonly Entrypoint?: readonly string[]
-  /** Runs the service's own command instead of `Cmd`. Older managers do not know this field or the next three. */
+  /** Runs the service's own command instead of `Cmd`. */
   readonly HasDefaultCmd?: boolean
   /** adds to the service's variables */
   readonly Env?: readonly string[]
   readonly User?: string
   readonly WorkingDir?: string
-  /** Gives the container the service's host name, without a DNS record, unless it would hide the service's server. Ignored below feature level 17. */
+  /** Gives the container the service's host name, without a DNS record, unless it would hide the service's server. */
   readonly HasHostname?: boolean
-  /** further mounts; each replaces the service's mount at its target. Needs feature level 17 */
+  /** further mounts; each replaces the service's mount at its target */
   readonly Mounts?: readonly MountSpec[]
   /** the node that has the paths of `Mounts` */
   readonly NodeID?: string

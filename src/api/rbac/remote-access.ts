@@ -98,13 +98,13 @@ export const accessRequestDecoder: Decoder<AccessRequestJson> = object<AccessReq
   Renew: flag,
 })
 
-/** A user's remote access. Older managers send none of the optional fields. */
+/** A user's remote access. */
 export interface AccessJson {
   readonly Name: string
   /** the first of `Addresses` */
   readonly Address: string
-  readonly Addresses?: readonly string[]
-  readonly Rights?: RightsJson
+  readonly Addresses: readonly string[]
+  readonly Rights: RightsJson
   /** when the certificate expires (RFC 3339) */
   readonly Until: string
   readonly State: AccessState

@@ -39,7 +39,7 @@ export interface DeployRequest extends ReleaseOptions {
   readonly Services: readonly ReleasedService[]
   readonly Prune?: boolean
   /**
-   * Networks, secrets and configs that the leader creates before it stores the release. They and `CleanUp` need `LEVELS.releaseObjects`.
+   * Networks, secrets and configs that the leader creates before it stores the release.
    */
   readonly Networks?: readonly NetworkCreateBody[]
   readonly Secrets?: readonly ReleasedPayload[]

@@ -167,7 +167,7 @@ export interface StackPlan {
     /** the number of the release that runs now */
     readonly Running?: number
   }
-  /** Ids of the objects to remove (`DeployRequest.CleanUp`). undefined if the client itself must manage networks, secrets and configs. */
+  /** Ids of the objects to remove (`DeployRequest.CleanUp`). undefined for ANY_STACK, and if swarmctl made the plan. */
   readonly Surplus?: readonly string[]
   /** the actions, in the order of execution */
   readonly Actions: readonly PlannedAction[]
@@ -177,11 +177,11 @@ export interface StackPlan {
   readonly Missing: readonly string[]
   /** warnings about labels without effect: `service st_web: label … has no effect` */
   readonly Warnings?: readonly string[]
-  /** The unmounted `VOLUME`s of each service whose image a node has. undefined if the cluster cannot keep them (image-volumes.ts). */
+  /** The unmounted `VOLUME`s of each service whose image a node has. undefined if swarmctl made the plan. */
   readonly ImageVolumes?: Readonly<Record<string, readonly string[]>>
   /** The same for the image that a service leaves, if its spec does not list them, as after a first `up --detach`. */
   readonly UnlistedVolumes?: Readonly<Record<string, readonly string[]>>
-  /** The cluster's feature level, which determines the labels that it accepts. Leaders before level 14 omit it. */
+  /** The cluster's feature level, which determines the labels that it accepts. undefined if swarmctl made the plan. */
   readonly FeatureLevel?: number
   /** All existing objects that the plan depends on. If one of them has changed, the plan must not be applied. */
   readonly Base: readonly BaseObject[]

@@ -29,10 +29,9 @@ import { durationType, type Flags, formatFlag, listType, quietFlag, switchType }
 import { PROGRAM } from '../line/program.ts'
 import { printListing, row } from '../output/listing.ts'
 import { contextUse, listLocalContexts } from './context-use.ts'
-import { accessText, rightsText, stacksText, warnOfUnreachableManagers, withUpgradeAdvice } from './rbac-shared.ts'
+import { accessText, rightsText, stacksText, warnOfUnreachableManagers } from './rbac-shared.ts'
 
 const PATH = '/swarmd/access'
-const LACK = 'does not support remote access'
 
 async function exportContext(context: Context, flags: Flags, [name = '', file]: readonly string[]): Promise<void> {
   if (existsSync(contextFile(context.config.directory, name))) {
@@ -61,7 +60,7 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
       ...(expiry !== undefined && { Expiry: expiry }),
       ...(flags.on('renew') && { Renew: true }),
     }
-    const granted = await withUpgradeAdvice(LACK, client.json<GrantedAccessJson>('POST', PATH, { body }))
+    const granted = await client.json<GrantedAccessJson>('POST', PATH, { body })
     const archive = contextArchive(name, granted, keyPem, context.clock.wallMs())
     if (output === undefined) {
       context.stdout.write(archive)
@@ -73,7 +72,7 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
       await syncFolder(dirname(path))
     }
     if (path !== '-') context.stderr.write(`Written file ${JSON.stringify(path)}\n`)
-    context.stderr.write((await notes(client, granted, OtherAddresses)).map((note) => `${note}\n`).join(''))
+    context.stderr.write((await notes(client, granted)).map((note) => `${note}\n`).join(''))
   } catch (error) {
     if (output !== undefined) rmSync(written, { force: true })
     throw error
@@ -84,17 +83,13 @@ async function exportContext(context: Context, flags: Flags, [name = '', file]: 
 
 async function notes(
   client: ApiClient,
-  { Name, Address, Addresses, Until, Rights, NewUser, Shortened }: GrantedAccessJson,
-  otherAddresses: readonly string[],
+  { Name, Addresses, Until, Rights, NewUser, Shortened }: GrantedAccessJson,
 ): Promise<readonly string[]> {
-  const who = Rights === undefined || Rights.Role === 'admin' ? 'root on every node' : rightsText(Rights)
-  const through = (Addresses ?? [Address]).join(', ')
+  const who = Rights.Role === 'admin' ? 'root on every node' : rightsText(Rights)
+  const through = Addresses.join(', ')
   return [
     `Whoever has it is ${who} through ${through}, until ${Until.slice(0, 10)} or "swarmctl context revoke ${Name}".`,
     ...(Shortened ? [`It ends at ${Until.slice(0, 19)}Z, together with your own certificate.`] : []),
-    ...(!Addresses && otherAddresses.length > 0
-      ? ['WARNING: the context has only the first address, because the leading manager is of an older version.']
-      : []),
     ...(NewUser ? await newAdminNotes(client, Name) : []),
   ]
 }
@@ -145,7 +140,7 @@ function contextArchive(name: string, granted: GrantedAccessJson, keyPem: string
 
 async function list(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
-  const accesses = await withUpgradeAdvice(LACK, client.json<readonly AccessJson[]>('GET', PATH))
+  const accesses = await client.json<readonly AccessJson[]>('GET', PATH)
   const nowMs = context.clock.wallMs()
   if (accesses.length === 0 && !flags.on('quiet') && !flags.changed('format'))
     context.stderr.write(`The cluster has exported no context. Those of this machine: ${PROGRAM} context ls --local\n`)
@@ -164,7 +159,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
       Until: 'UNTIL',
       State: 'STATE',
     },
-    rows: accesses.map(({ Name, Address, Addresses = [Address], Rights = rightsJson(ADMIN), Until, State }) =>
+    rows: accesses.map(({ Name, Address, Addresses, Rights, Until, State }) =>
       row('*swarm.Access', {
         ID: Name,
         Name,
@@ -183,7 +178,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
 async function revoke(context: Context, _flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
   for (const name of names) {
-    await withUpgradeAdvice(LACK, client.text('DELETE', `${PATH}/${encodeURIComponent(name)}`))
+    await client.text('DELETE', `${PATH}/${encodeURIComponent(name)}`)
     context.stdout.write(`${name}\n`)
   }
   await warnOfUnreachableManagers(context)

@@ -47,7 +47,7 @@ const UNAVAILABLE = 503
 const COMMANDS_MAX = 10
 const LIST = ['ps', '--all']
 
-/** undefined if the node's swarmd is older, or if the caller is no admin. It is part of the report, so it has no time limit. */
+/** undefined if the node does not tell, or the caller is no admin. It is part of the report, so it has no time limit. */
 export async function ownStatus(context: Context): Promise<NodeStatusJson | undefined> {
   const client = await context.client()
   if (!(await isAdmin(client))) return undefined

@@ -22,7 +22,7 @@ const POLL_MS = 200
 /** Names the databases that a drain stops, for a command that does not wait for it. */
 export async function warnAboutDatabases(context: Context, nodeId: string, name: string): Promise<void> {
   const client = await context.client()
-  // The drain has begun, so the command succeeds even if the daemon lacks this route.
+  // The drain has begun, so the command succeeds also on a Docker Engine, which lacks this route.
   const drain = await client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch(() => undefined)
   const folders = drain?.Obstacles?.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
@@ -50,7 +50,7 @@ export async function followDrain(context: Context, nodeId: string, name: string
     client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch((error: unknown) => {
       if (!isUnknownRoute(error)) throw error
       throw new CliError(
-        `the drain has begun, but the managers cannot report its progress: upgrade swarmd there, or watch \`${PROGRAM} node ps ${name}\` and \`${PROGRAM} volume ls\``,
+        `the drain has begun, but a Docker Engine cannot report its progress: watch \`${PROGRAM} node ps ${name}\``,
       )
     })
   const noProgress = new NoProgressTimer()

@@ -20,7 +20,6 @@ import { type Flags, formatFlag, listType, positiveDurationType, quietFlag, text
 import { readText } from '../line/text-file.ts'
 import { printListing, row } from '../output/listing.ts'
 import { hiddenLine } from '../prompts.ts'
-import { withUpgradeAdvice } from './rbac-shared.ts'
 import { removeEach as forEachNamed } from './shared.ts'
 
 const PATH = '/swarmd/channels'
@@ -28,7 +27,7 @@ const DEFAULT_MUTE_SECONDS = 3_600
 
 async function ask(context: Context, method: string, path: string, options?: RequestOptions): Promise<string> {
   const client = await context.client()
-  return withUpgradeAdvice('sends no notifications', client.text(method, path, options))
+  return client.text(method, path, options)
 }
 
 const pathOf = (name: string): string => `${PATH}/${encodeURIComponent(name)}`

@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises'
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Command, Context } from '../command.ts'
-import { type ApiClient, isUnknownOpenRoute } from '../docker/client.ts'
+import { type ApiClient } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
 
@@ -20,9 +20,7 @@ async function portForward(context: Context, _flags: Flags, operands: readonly s
   const { local, remote } = parsePorts(ports)
   const client = await context.client()
   const path = `/swarmd/services/${encodeURIComponent(service)}/forward`
-  await client.text('GET', path).catch((error: unknown) => {
-    throw isUnknownOpenRoute(error) ? new CliError('the daemon cannot forward ports: upgrade swarmd') : error
-  })
+  await client.text('GET', path)
   const signal = context.interrupted()
   const warn = (text: string): void => void context.stderr.write(`${text}\n`)
   const open = new Set<Socket>()

@@ -5,7 +5,7 @@ import type { NodeJson } from '../../api/responses/docker-json.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
-import { type ApiClient, isUnknownRoute } from '../docker/client.ts'
+import { type ApiClient } from '../docker/client.ts'
 import { CliError, ignoreCliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 
@@ -29,19 +29,6 @@ export function accessText(state: AccessState, until: string, nowMs: number): st
   return state === 'expired' ? `expired ${day}` : 'ended: the root certificate was replaced'
 }
 
-/**
- * Returns `answer`, but replaces an older manager's error "page not found" by the advice to upgrade.
- * @param lack completes the sentence "a manager is of a version that …"
- */
-export async function withUpgradeAdvice<T>(lack: string, answer: Promise<T>): Promise<T> {
-  try {
-    return await answer
-  } catch (error) {
-    if (!isUnknownRoute(error)) throw error
-    throw new CliError(`a manager is of a version that ${lack}: upgrade swarmd on every manager`)
-  }
-}
-
 /** Warns about unreachable managers, which have not yet learned that a right was revoked. */
 export async function warnOfUnreachableManagers(context: Context): Promise<void> {
   const client = await context.client()
@@ -61,7 +48,7 @@ export async function warnOfUnreachableManagers(context: Context): Promise<void>
  */
 export async function warnOfRestoredUsers(context: Context, client: ApiClient): Promise<void> {
   const users = await client.json<readonly UserJson[]>('GET', '/swarmd/users').catch((error: unknown) => {
-    // Not fatal: the cluster is already restored, and an older swarmd has no users.
+    // Not fatal: the cluster is already restored.
     if (!(error instanceof CliError)) throw error
     context.stderr.write(`WARNING: access that was revoked since is valid again: see "${PROGRAM} context ls".\n`)
     return []

@@ -51,7 +51,7 @@ async function showBlockers(
   const noProgress = new NoProgressTimer()
   const shown = new Map<string, string>()
   for (await sleep(clock, POLL_MS, over); !over.aborted; await sleep(clock, POLL_MS, over)) {
-    // Errors are ignored: an older daemon lacks this route, and any other lasting error also fails the main request.
+    // Errors are ignored: a Docker Engine lacks this route, and any other lasting error also fails the main request.
     const answer = await client
       .json<{ readonly Holds: readonly BlockerJson[] }>('GET', blockersPath, { signal: over })
       .catch(() => undefined)

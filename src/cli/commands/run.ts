@@ -7,7 +7,7 @@ import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import type { Command, Context } from '../command.ts'
-import { type ApiClient, DaemonError, isUnknownOpenRoute } from '../docker/client.ts'
+import { type ApiClient, DaemonError } from '../docker/client.ts'
 import { BROKEN_PIPE, CliError, ignoreCliError } from '../line/cli-error.ts'
 import { type Flags, switchType, textType } from '../line/flags.ts'
 import { type Attachment, commandOf, copyStreams, type Streams, streamsOf } from './attached.ts'
@@ -90,8 +90,6 @@ async function create(client: ApiClient, service: string, body: OneOffRequest): 
     const path = `/swarmd/services/${encodeURIComponent(service)}/one-offs/create`
     return (await client.json<{ ID: string }>('POST', path, { body })).ID
   } catch (error) {
-    if (isUnknownOpenRoute(error))
-      throw new CliError('the daemon cannot run one-off commands: upgrade swarmd on every manager', NOT_RUN)
     throw error instanceof CliError ? new CliError(error.message, NOT_RUN) : error
   }
 }

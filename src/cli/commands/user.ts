@@ -26,7 +26,7 @@ import {
 import { inspect } from '../output/inspect.ts'
 import { printListing, row } from '../output/listing.ts'
 import { bool, int, pointer, string, strings, struct, time } from '../output/shapes/shape.ts'
-import { accessText, rightsText, stacksText, warnOfUnreachableManagers, withUpgradeAdvice } from './rbac-shared.ts'
+import { accessText, rightsText, stacksText, warnOfUnreachableManagers } from './rbac-shared.ts'
 import { removeEach } from './shared.ts'
 
 const PATH = '/swarmd/users'
@@ -41,7 +41,7 @@ const userShape = struct('swarmd.User', {
 
 async function ask(context: Context, method: string, path: string, options?: RequestOptions): Promise<string> {
   const client = await context.client()
-  return withUpgradeAdvice('has no users', client.text(method, path, options))
+  return client.text(method, path, options)
 }
 
 const pathOf = (name: string): string => `${PATH}/${encodeURIComponent(name)}`

@@ -10,7 +10,7 @@ import { SystemRandom } from '../../lib/random.ts'
 import type { Context } from '../command.ts'
 import type { ComposeModel, ServiceModel } from '../compose/model.ts'
 import { ComposeError } from '../compose/node.ts'
-import { type ApiClient, isUnknownOpenRoute, restrictedRole } from '../docker/client.ts'
+import { type ApiClient, restrictedRole } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import { type BuildCall, buildArguments } from './build-arguments.ts'
 import { type Builder, dockerOutput, findBuilder, runDocker } from './builder.ts'
@@ -50,12 +50,6 @@ export async function openBuildSite(
 ): Promise<BuildSite> {
   const { Platforms } = await client
     .json<BuildPlatformsJson>('GET', `${imagesPath(stack)}/platforms`)
-    .catch((error: unknown) => {
-      if (!isUnknownOpenRoute(error)) throw error
-      throw new CliError(
-        '--build needs a newer swarmd on the managers: this daemon is an older one, or a Docker Engine',
-      )
-    })
   const builder = await findBuilder(context.environment, async () => (await restrictedRole(client)) === undefined)
   // The builder's own platform is preferred if the cluster has it. Other platforms need emulation, which is slow and which many builders
   // lack.

@@ -75,7 +75,6 @@ export class Connection {
       await this.#client.text('GET', '/swarmd/overview')
     } catch (error) {
       if (!(error instanceof DaemonError)) throw error
-      if (error.status === 404) throw new CliError(`the swarmd at ${host} is too old for the page: upgrade it`)
       // A missing leader is not fatal: the page reports it, and continues when there is a leader.
       if (!/does not have a leader|reaches no leader/.test(error.message)) throw error
     }

@@ -1,6 +1,6 @@
 // Formats log lines for the page, finds search matches in them, and reports what is missing from a log.
 
-import { GREP_HEADER, MISSING_HEADER } from '../../api/logs/log-headers.ts'
+import { MISSING_HEADER } from '../../api/logs/log-headers.ts'
 import { plainOutput } from '../../api/observe/task-cause.ts'
 import type { StreamStart } from '../../api/page/protocol.ts'
 
@@ -9,18 +9,13 @@ export interface LogGaps {
   readonly missing?: string
   /** the manager's report of the tasks whose logs it could not read, and why */
   readonly unread?: string
-  /** The leader runs an older version, which ignores the search and sends all lines. */
-  readonly isUnfiltered?: true
 }
 
 /** Sets only the fields that this answer reports, so that the result can be merged with the gaps of an earlier answer. */
-export function gapsOf({ headers }: StreamStart, search: string): LogGaps {
+export function gapsOf({ headers }: StreamStart): LogGaps {
   const missing = headers[MISSING_HEADER]
-  return {
-    // Unlike decodeURIComponent, this accepts a broken escape.
-    ...(missing && { missing: new URLSearchParams(`text=${missing}`).get('text') ?? '' }),
-    ...(search !== '' && headers[GREP_HEADER] === undefined && { isUnfiltered: true }),
-  }
+  // Unlike decodeURIComponent, this accepts a broken escape.
+  return missing ? { missing: new URLSearchParams(`text=${missing}`).get('text') ?? '' } : {}
 }
 
 /** The gap that a line of the kind `notice` reports. */

@@ -106,7 +106,7 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
   const loadEarlier = (): void => {
     if (state !== 'loading') setTail(Math.min(LOG_LIMITS.lines, 10 * Math.max(tail, buffer?.longestTail ?? 0)))
   }
-  const nameOf = ({ taskId: id, kept }: LogLine): string =>
+  const taskNameOf = ({ taskId: id, kept }: LogLine): string =>
     names.get(id) ?? (kept ? `${shortName(service.Name, service.Stack)}.${keptSlotName(kept, snapshot)}` : '')
   const grep = search === '' ? [] : ['--grep', literalPattern(search), '--ignore-case']
   const command = ['swarmctl', 'service', 'logs', '-ft', '-n', String(tail), ...grep, taskId || service.Name]
@@ -116,8 +116,7 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
       {problem && <Warning>{problem}</Warning>}
       {gaps?.unread && <Warning>{gaps.unread}</Warning>}
       {gaps?.missing && <Warning>The lines of earlier tasks may be missing from {gaps.missing}.</Warning>}
-      {gaps?.isUnfiltered && <Warning>The leader is too old to search, so these are all lines.</Warning>}
-      <LogLines buffer={buffer} nameOf={nameOf} search={search} emptyText={buffer ? noLines : 'Loading…'} />
+      <LogLines buffer={buffer} taskNameOf={taskNameOf} search={search} emptyText={buffer ? noLines : 'Loading…'} />
       <div class="log-foot">
         <div class="tools">
           <span role="status">
@@ -126,7 +125,7 @@ function LogBody({ service, taskId, search, names }: LogBodyProps): VNode {
           </span>
           <span class="muted">
             {dropped > 0 && 'the newest '}
-            {lines.length.toLocaleString('en')} {search && !gaps?.isUnfiltered && 'matching '}
+            {lines.length.toLocaleString('en')} {search && 'matching '}
             {lines.length === 1 ? 'line' : 'lines'}
           </span>
           {hasEarlier && dropped === 0 && tail < LOG_LIMITS.lines && (

@@ -13,7 +13,7 @@ import { momentText, shortId } from '../model/texts.ts'
 interface LogLinesProps {
   readonly buffer: LogBuffer | undefined
   /** returns the name of the line's task */
-  readonly nameOf: (line: LogLine) => string
+  readonly taskNameOf: (line: LogLine) => string
   readonly search: string
   readonly emptyText: string
 }
@@ -31,7 +31,7 @@ const VISIBLE_ROWS = 22
 const SPARE_ROWS = 30
 const UPWARD_KEYS: ReadonlySet<string> = new Set(['Home', 'PageUp', 'ArrowUp'])
 
-export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): VNode {
+export function LogLines({ buffer, taskNameOf, search, emptyText }: LogLinesProps): VNode {
   const scroller = useRef<HTMLDivElement>(null)
   const [paused, setPaused] = useState<Paused>()
   const [topRow, setTopRow] = useState(0)
@@ -80,7 +80,7 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
   const rows = lines.slice(first, first + VISIBLE_ROWS + 2 * SPARE_ROWS)
   const offset = first + ((paused ?? buffer)?.dropped ?? 0)
   const unseen = paused && buffer ? buffer.dropped + buffer.lines.length - paused.dropped - paused.lines.length : 0
-  const nameWidth = Math.max(0, ...rows.map((line) => nameOf(line).length))
+  const nameWidth = Math.max(0, ...rows.map((line) => taskNameOf(line).length))
   return (
     <div class="log">
       <div
@@ -97,7 +97,7 @@ export function LogLines({ buffer, nameOf, search, emptyText }: LogLinesProps): 
       >
         <div style={{ height: pixels(lines.length), paddingTop: pixels(first), lineHeight: pixels(1) }}>
           {rows.map((line, index) => (
-            <Row key={offset + index} line={line} name={nameOf(line).padEnd(nameWidth)} search={search} />
+            <Row key={offset + index} line={line} name={taskNameOf(line).padEnd(nameWidth)} search={search} />
           ))}
         </div>
         {lines.length === 0 && <p class="empty">{emptyText}</p>}

@@ -78,7 +78,7 @@ async function currentGaps(path: string, signal: AbortSignal): Promise<LogGaps |
   const reader = new LogReader()
   let gaps: LogGaps = {}
   const onStart = (start: StreamStart): void => {
-    gaps = gapsOf(start, '')
+    gaps = gapsOf(start)
   }
   const onData = (data: Uint8Array): void => {
     for (const { kind, text } of reader.push(data)) if (kind === 'notice') gaps = { ...gaps, ...gapsOfNotice(text) }
@@ -110,7 +110,7 @@ async function follow(query: LogQuery, show: (change: Partial<Log>) => void, sig
     const reader = new LogReader()
     let found: LogGaps = {}
     const onStart = (start: StreamStart): void => {
-      found = gapsOf(start, search)
+      found = gapsOf(start)
       if (range.follow) note(found)
     }
     const onData = (data: Uint8Array): void => {

@@ -15,7 +15,7 @@ async function init(context: Context, flags: Flags, [address = '']: readonly str
   const Access = await readRepositoryFlags(context, flags, address, true)
   const body: RepositoryRequest = { Access, Keys: await newStateKeys(Access.password) }
   const answer = await askBackups<RepositoryJson>(context, 'POST', 'repository', { body })
-  const { Address, IsNew, NextRunAt, HasOtherPassword, Problems, LeftOut = [] } = answer
+  const { Address, IsNew, NextRunAt, HasOtherPassword, Problems, LeftOut } = answer
   const next = NextRunAt ? `The next backup is at ${NextRunAt.slice(0, 19)}Z` : 'No backup is scheduled'
   context.stdout.write(
     context.pasteable(`${IsNew ? 'Created the' : 'Opened the existing'} repository ${Address}.

@@ -27,7 +27,7 @@ async function list(context: Context, flags: Flags, [name = '']: readonly string
   const others = otherClustersText(all)
   if (cluster && snapshots.length === 0) {
     const lack = `no other cluster with the id ${cluster} has snapshots${name && ` of ${name}`} here`
-    throw new CliError(`${lack}\n${others || 'Only admins see other clusters, and only from swarmd 0.5.0 on.'}`)
+    throw new CliError(`${lack}\n${others || 'Only admins see other clusters.'}`)
   }
   const nowMs = context.clock.wallMs()
   printListing(context, {

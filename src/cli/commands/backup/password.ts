@@ -14,7 +14,7 @@ import { awaitRun } from './run.ts'
 
 async function password(context: Context, flags: Flags): Promise<void> {
   const read = (): Promise<PasswordJson> =>
-    askBackups(context, 'GET', 'password', undefined, 'cannot change the password of backups')
+    askBackups(context, 'GET', 'password')
   const present = await read()
   const Password = await passwordOf(context, flags, 'password-file', 'The old password')
   const NewPassword = await passwordOf(context, flags, 'new-password-file', 'The new password', true)

@@ -13,7 +13,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { noteRestoredEncryption } from '../encryption-notes.ts'
-import { warnOfRestoredUsers, withUpgradeAdvice } from '../rbac-shared.ts'
+import { warnOfRestoredUsers } from '../rbac-shared.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
 import { parseMoment } from './parse-moment.ts'
@@ -64,8 +64,7 @@ function momentOf({ environment: { TZ }, clock }: Context, flags: Flags): Pick<R
 }
 
 async function follow(context: Context, client: ApiClient, body: RecoverRequest): Promise<RecoveredJson> {
-  const request = client.stream('POST', '/swarmd/backups/recover', { body })
-  const answer = await withUpgradeAdvice('has no backups to a repository', request)
+  const answer = await client.stream('POST', '/swarmd/backups/recover', { body })
   for await (const text of linesOf(answer)) {
     const line = JSON.parse(text) as RecoverLine
     if ('Recovered' in line) return line.Recovered

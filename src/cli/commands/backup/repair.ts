@@ -7,7 +7,7 @@ import { awaitRun } from './run.ts'
 
 async function repair(context: Context, flags: Flags): Promise<void> {
   const options = { body: { Forget: flags.on('forget') } }
-  const { ID } = await askBackups<{ readonly ID: string }>(context, 'POST', 'repair', options, 'cannot repair backups')
+  const { ID } = await askBackups<{ readonly ID: string }>(context, 'POST', 'repair', options)
   if (flags.on('detach')) return void context.stdout.write('The repair runs in the background.\n')
   context.stdout.write('Reading the whole repository, and then every volume. This may take long.\n')
   await awaitRun(context, ID)

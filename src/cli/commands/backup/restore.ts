@@ -71,13 +71,11 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
   const send = (more: RestoreRequest): Promise<RestoreJson> =>
     askBackups<RestoreJson>(context, 'POST', 'restores/create', { body: { ...request, ...more } })
   const plan = await send({ DryRun: true })
-  if (!plan.Unnamed && (request.Cluster || request.Only))
-    throw new CliError('the managers support neither --cluster nor --only: upgrade swarmd on every manager first')
   const nowMs = clock.wallMs()
   const shown = linesOf(plan, nowMs)
   for (const line of shown) stdout.write(context.pasteable(`${line}\n`))
   if (plan.State !== 'planned') return plan
-  const unnamed = plan.Unnamed?.join(', ')
+  const unnamed = plan.Unnamed.join(', ')
   if (unnamed) stdout.write(`This also restores ${unnamed}; --only restores ${request.Name} alone.\n`)
   if (flags.on('dry-run')) return plan
   const asks = unnamed && stdin.isTTY && stdout.isTTY && !flags.on('yes')

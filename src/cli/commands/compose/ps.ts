@@ -140,7 +140,7 @@ function stateOf(
   return { State: 'running', Health, Status: `Up ${age}${note}`, ExitCode }
 }
 
-/** An older manager sends no health. */
+/** A manager of 0.9.0 sends no health. */
 function healthBySpec({ Spec, Status }: TaskJson): string {
   const [check = 'NONE'] = Spec?.ContainerSpec?.Healthcheck?.Test ?? []
   if (check === 'NONE') return ''

@@ -2,7 +2,6 @@
 
 import { existsSync } from 'node:fs'
 import { posix, resolve } from 'node:path'
-import { LEVELS } from '../../../api/feature-levels.ts'
 import type { OneOffRequest } from '../../../api/jobs/one-off.ts'
 import type { MountSpec } from '../../../api/spec.ts'
 import { packedMounts } from '../../../api/stacks/project-files.ts'
@@ -36,7 +35,6 @@ interface DataFolder extends MountedPath {
 
 const MAX_MOUNTS = 100
 const AT = { file: '--volume', line: 1, column: 1 }
-const INSTEAD = 'mount it in the Compose file, or pass the data through standard input and output'
 
 /**
  * Reads the values of --volume as Compose does: a relative path starts at the working directory, and a name that the file does not declare
@@ -74,9 +72,7 @@ function localPath({ environment: { HOME } }: Context, source: string): string {
  */
 export function addedMounts(context: Context, planned: PlannedProject, asked: readonly MountSpec[]): AddedMounts {
   if (asked.length === 0) return { warnings: [] }
-  const { plan, desired } = planned.prepared
-  if ((plan.FeatureLevel ?? 0) < LEVELS.runMounts)
-    throw new CliError(`--volume needs feature level ${LEVELS.runMounts}: finish the upgrade, or ${INSTEAD}`)
+  const { desired } = planned.prepared
   const packed = packedMounts(desired.services[0]!.Spec.TaskTemplate?.ContainerSpec ?? {})
   const taken = asked.find(({ Target }) => packed.some(({ path }) => posix.resolve(path) === Target))
   if (taken)
@@ -109,7 +105,7 @@ export function addedMounts(context: Context, planned: PlannedProject, asked: re
 function ownNodeId({ globals, environment, config }: Context, { info }: PlannedProject): string {
   const { host } = resolveAddress(globals, environment, config)
   if (socketPathOf(host) !== undefined && info.Swarm?.NodeID) return info.Swarm.NodeID
-  throw new CliError(`--volume does not work on a cluster from another machine than its manager: ${INSTEAD}`)
+  throw new CliError(`--volume does not work on a cluster from another machine than its manager: mount it in the Compose file, or pass the data through standard input and output`)
 }
 
 /** The engine creates a missing folder, as under Compose. One that exists here must exist on the node, which a forwarded socket would hide. */

@@ -1,6 +1,5 @@
 // `swarmctl compose exec` and `run`.
 
-import { LEVELS } from '../../../api/feature-levels.ts'
 import { withFreshVolumes } from '../../../api/mounts/fresh-volumes.ts'
 import { runServiceName } from '../../../api/projects/run-service.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
@@ -107,10 +106,8 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
       needed ? undefined : state,
     ))!
   })
-  const { Actions, ImageVolumes, FeatureLevel = 0 } = planned.prepared.plan
-  const outside = FeatureLevel >= LEVELS.externalServices && standsForText(planned.prepared.desired.services[0]!.Spec)
+  const outside = standsForText(planned.prepared.desired.services[0]!.Spec)
   if (outside) throw new CliError(`${outside}, and has no container: run the command in another service`)
-  if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
   const { warnings, ...mounts } = addedMounts(context, planned, asked)
   for (const text of warnings) context.stderr.write(`${text}\n`)
   if (!flags.on('no-deps')) {
@@ -120,7 +117,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
     )
     await awaitCompletions(context, Spec)
   }
-  const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
+  const { Name, Action, Changes } = planned.prepared.plan.Actions.find(({ Kind }) => Kind === 'service')!
   const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
   const service = isDeployed ? Name : runServiceName(Name, new SystemRandom().id())
   try {

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
+import { KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { standsForText } from '../../../api/services/external-host.ts'
 import { errorCode } from '../../../lib/errors.ts'
@@ -41,7 +41,7 @@ const LOGS_CUT =
 /** How `swarmctl compose logs` differs. */
 export interface LogStyle {
   readonly prefixOf?: (slot: string, node: string) => string
-  /** whether each replica has one log, that of its deployed version; an older leader sends those of the tasks */
+  /** whether each replica has one log, that of its deployed version; a leader of 0.9.0 sends those of the tasks */
   readonly isByReplica?: true
   /** gets the standard error of the tasks */
   readonly stderr?: Context['stdout']
@@ -101,17 +101,12 @@ export async function logs(
   }
 }
 
-/** Throws if the daemon does not support --grep or --until, because it would ignore the filter and send all lines. */
+/** A Docker Engine would ignore --grep and --until, and send all lines. */
 function requireHonoured(body: IncomingMessage, flags: Flags): void {
-  const ignoresGrep = flags.text('grep') !== '' && body.headers[GREP_HEADER] === undefined
-  const ignoresUntil = flags.text('until') !== '' && isDockerEngine(String(body.headers.server))
-  if (!ignoresGrep && !ignoresUntil) return
+  const ignored = ['grep', 'until'].find((name) => flags.text(name) !== '')
+  if (!ignored || !isDockerEngine(String(body.headers.server))) return
   body.destroy()
-  throw new CliError(
-    ignoresGrep
-      ? 'the leader does not know --grep: it is an older swarmd, or a Docker Engine'
-      : 'a Docker Engine does not know --until for the logs of services',
-  )
+  throw new CliError(`a Docker Engine does not know --${ignored} for the logs of services`)
 }
 
 export function warnOfMissing({ stderr }: Context, { headers }: IncomingMessage): void {

@@ -67,7 +67,7 @@ export async function applyPlan(
 export async function removeSurplus(
   context: Context,
   client: ApiClient,
-  { Actions }: Pick<StackPlan, 'Actions'>,
+  { Actions }: StackPlan,
 ): Promise<void> {
   for (const action of Actions) {
     if (action.Action !== 'remove' || action.Kind === 'service') continue

@@ -1,5 +1,5 @@
 // `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
-// leader applies. Where the daemon has no releases, swarmctl sends Docker's requests one by one.
+// leader applies. To a Docker Engine, and for a stack that is too large for a release, swarmctl sends Docker's requests one by one.
 
 import { NODE_LOCAL_DRIVERS } from '../../../api/networks/node-local-network.ts'
 import { withImageVolumesOf } from '../../../api/projects/left-project-volumes.ts'

@@ -6,7 +6,7 @@ import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import type { VolumeFillJson, VolumeFillsRequest, VolumeJson, VolumeSourceRequest } from '../../../api/volumes/json.ts'
 import { firstVolumeName } from '../../../api/volumes/project-names.ts'
 import type { Context } from '../../command.ts'
-import { type ApiClient, isUnknownRoute, orUndefined, restrictedRole } from '../../docker/client.ts'
+import { type ApiClient, orUndefined, restrictedRole } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { volumePath } from '../volume/transfers.ts'
@@ -49,7 +49,7 @@ export async function planFills(
   Nodes: NonNullable<VolumeFillsRequest['Nodes']>,
 ): Promise<readonly Fill[]> {
   if (sources.length === 0) return []
-  const known = await needingFills(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes'))
+  const known = await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes')
   const open = sources.filter(
     ({ volume }) => !known.some(({ Name, Slots, UsedAt }) => Name === volume && (Slots.length > 0 || UsedAt !== '')),
   )
@@ -62,7 +62,7 @@ export async function planFills(
     )
   }
   const body: VolumeFillsRequest = { Names: open.map(({ volume }) => volume), Services, Nodes }
-  const places = await needingFills(client.json<readonly VolumeFillJson[]>('POST', '/swarmd/volume-fills', { body }))
+  const places = await client.json<readonly VolumeFillJson[]>('POST', '/swarmd/volume-fills', { body })
   const mounts = Services.flatMap(({ TaskTemplate }) => TaskTemplate?.ContainerSpec?.Mounts ?? [])
   return places.map(({ Name, Node: node, NodeID: nodeId, IsFilled: isFilled, Slots: slots }) => {
     const source = open.find(({ volume }) => volume === Name)!
@@ -74,7 +74,7 @@ export async function planFills(
 
 /**
  * Sends each source to its node, and ties the slots that use it to that node.
- * @param remembers whether the cluster can remember a volume's source
+ * @param remembers whether the user may store a volume's source
  * @throws {CliError}
  */
 export async function fillVolumes(context: Context, fills: readonly Fill[], remembers: boolean): Promise<void> {
@@ -130,14 +130,5 @@ async function send(
   } finally {
     over.abort()
     body.destroy()
-  }
-}
-
-async function needingFills<T>(answer: Promise<T>): Promise<T> {
-  try {
-    return await answer
-  } catch (error) {
-    if (!isUnknownRoute(error)) throw error
-    throw new CliError('this cluster cannot fill a volume from a folder: upgrade swarmd on every manager first')
   }
 }

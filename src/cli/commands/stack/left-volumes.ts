@@ -4,7 +4,7 @@ import { leftByCreation, leftByUpdate } from '../../../api/projects/left-project
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
-import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { type ApiClient } from '../../docker/client.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { DesiredStack } from './desired-stack.ts'
 import { stackServices } from './stack-objects.ts'
@@ -19,7 +19,7 @@ export async function leftVolumeTexts(
   // A Docker Engine has no store version, and `up` does not deploy to it.
   if (wanted.length === 0 || plan.StoreVersion === undefined) return []
   const current = (await stackServices(client, plan.Stack)).map(({ Spec }) => Spec)
-  const volumes = (await orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes'))) ?? []
+  const volumes = await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes')
   return wanted.flatMap((spec) => {
     const before = current.find(({ Name }) => Name === spec.Name)
     return (before ? leftByUpdate(before, spec, volumes) : leftByCreation(spec, current, volumes))

@@ -84,7 +84,7 @@ export async function noteStillStopping(context: Context, stack: string): Promis
   if (services.length > 0) context.stdout.write(`Tasks of ${namesOf(services)} still run, and stop in the background\n`)
 }
 
-/** The stack's removed services whose tasks have not ended, as far as those tasks know them. A manager of 0.7.0 names none. */
+/** The stack's removed services whose tasks have not ended, as far as those tasks know them. */
 async function stoppingServices(client: ApiClient, stack: string): Promise<readonly Removable[]> {
   const tasks = await tasksLeft(client, plannedFilters(stack), ({ RemovedService }) => RemovedService !== undefined)
   const byId = new Map(tasks.map(({ ServiceID = '', RemovedService }) => [ServiceID, RemovedService]))

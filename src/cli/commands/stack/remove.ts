@@ -105,8 +105,8 @@ async function removeStack(
 }
 
 /**
- * Has the nodes free the names of the removed networks, so that Docker Compose can start next. A failure, as with an older manager, is
- * ignored: the nodes then free the names a little later.
+ * Has the nodes free the names of the removed networks, so that Docker Compose can start next. A failure is ignored: the
+ * nodes then free the names a little later.
  */
 export async function freeNames(client: ApiClient, networks: readonly Removal[]): Promise<void> {
   if (networks.length === 0) return

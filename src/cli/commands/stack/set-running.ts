@@ -1,7 +1,7 @@
 // The request that stops or starts one service.
 
 import type { ServiceJson } from '../../../api/responses/docker-json.ts'
-import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { type ApiClient, DaemonError, isUnknownRoute } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 
 /** @param seconds for a stop: replaces the grace period */
@@ -12,11 +12,8 @@ export async function setRunning(
   seconds?: number,
 ): Promise<void> {
   const query = { t: seconds?.toString() }
-  if ((await orUndefined(client.text('POST', `/swarmd/services/${ID}/${action}`, { query }))) !== undefined) return
-  const exists = await orUndefined(client.text('GET', `/services/${ID}`))
-  throw new CliError(
-    exists === undefined
-      ? `somebody has removed service ${Spec.Name}`
-      : `compose ${action} needs a newer swarmd on every manager: upgrade it, or use \`compose down\` and \`compose up\``,
-  )
+  await client.text('POST', `/swarmd/services/${ID}/${action}`, { query }).catch((error: unknown) => {
+    const isGone = error instanceof DaemonError && error.status === 404 && !isUnknownRoute(error)
+    throw isGone ? new CliError(`somebody has removed service ${Spec.Name}`) : error
+  })
 }

@@ -7,7 +7,6 @@ import { compareNatural } from '../../../lib/go-text/natural-order.ts'
 import { ValueError } from '../../../lib/go-text/strconv.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Command, Context } from '../../command.ts'
-import { isUnknownOpenRoute } from '../../docker/client.ts'
 import { reference } from '../../docker/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, parsed, textType } from '../../line/flags.ts'
@@ -39,7 +38,7 @@ async function run(context: Context, flags: Flags, services: readonly string[]):
     ['node', await reference(client, flags.text('node'))],
     ...services.map((service): [string, string] => ['service', service]),
   ])
-  const { Rows, Missing } = await client.json<UsageJson>('GET', `/swarmd/stats?${query.toString()}`).catch(explained)
+  const { Rows, Missing } = await client.json<UsageJson>('GET', `/swarmd/stats?${query.toString()}`)
   const weight = WEIGHTS[wordOf(flags.text('sort') || 'name', ...ORDERS) as Order]
   const rows = [...Rows].sort((a, b) => weight(b) - weight(a) || compareNatural(a.Name, b.Name))
   context.stdout.write(usageTable(rows, { by, hasHistory: since !== '', format: flags.text('format') }))
@@ -51,12 +50,6 @@ function missingLines(missing: UsageJson['Missing']): readonly string[] {
     .slice(0, MAX_NAMED_NODES)
     .map(({ Node, Reason }) => printable(`the usage on node ${Node} is missing: ${Reason}`))
   return missing.length > lines.length ? [...lines, `the usage on ${missing.length} nodes is missing in all`] : lines
-}
-
-function explained(error: unknown): never {
-  if (isUnknownOpenRoute(error))
-    throw new CliError('the daemon or its leader measures no usage: it is an older swarmd, or a Docker Engine')
-  throw error
 }
 
 function checkSince(text: string): void {

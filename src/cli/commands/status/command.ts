@@ -8,7 +8,7 @@ import { countText } from '../../../lib/text/count-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Command, Context } from '../../command.ts'
-import { DaemonError, isDockerEngine, isUnknownRoute } from '../../docker/client.ts'
+import { DaemonError, isDockerEngine } from '../../docker/client.ts'
 import { readAll } from '../../docker/daemon-link.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, formatFlag, switchType } from '../../line/flags.ts'
@@ -77,10 +77,6 @@ async function explained(context: Context, error: DaemonError, isText: boolean):
     }
     return own?.WaitsFor ? stillStarting(own.WaitsFor) : await onWorker(context, own?.NoLeaderSince !== undefined)
   }
-  if (isUnknownRoute(error))
-    return new CliError(
-      `this swarmd is too old for status: upgrade it, or use "${PROGRAM} service ls" and "${PROGRAM} node ls"`,
-    )
   return error
 }
 

@@ -8,7 +8,7 @@ import type { Context } from '../../command.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 
-/** The command has already succeeded, so an error here, as from an older leader, only omits the warning. */
+/** The command has already succeeded, so an error here only omits the warning. */
 export async function warnOfUnresumed(context: Context, flags: Flags): Promise<void> {
   if (!flags.list('label-add').some((label) => label.startsWith(`${CLUSTER.resume.label}=`))) return
   const client = await context.client()

@@ -73,7 +73,6 @@ export function withDeployedHabits(
 /** @param plan of `desired`; the result is `desired` itself if no service gets anything */
 export function withPlannedHabits(desired: DesiredStack, plan: StackPlan, known: Known): DesiredStack {
   const { ImageVolumes: ofImages, Actions } = plan
-  if (!ofImages) return desired
   const next = withSpecs(desired, (spec) => {
     // A node rejects an image that lacks a listed `VOLUME` (api/mounts/moved-image-volumes.ts), so a volume that may be left must not be listed.
     const isLeft = (path: string): boolean => known.leaving.includes(volumeAt(known.stack, spec, path))

@@ -1,6 +1,5 @@
 // Sends the cluster each service's `container_name`, and tells the user of a move where those names work now. Pure.
 
-import { LEVELS } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -29,7 +28,7 @@ export function containerNamesIn(stack: string, { services }: ComposeModel): Con
   )
 }
 
-/** An older cluster ignores the names. A name past the limit is left out, because older versions deployed such a file. */
+/** A name past the limit is left out, because older versions deployed such a file. */
 export function withContainerNames(desired: DesiredStack, names: ContainerNames): DesiredStack {
   const services = desired.services.map((service) => {
     const name = names.get(service.Spec.Name ?? '') ?? ''
@@ -56,7 +55,7 @@ export function renamingsText({ Renamings = [] }: StackPlan): string {
 }
 
 /** A cron job's `docker exec NAME dump | gzip` would go on with exit code 0 and an empty dump. Empty if no service has moved. */
-export function goneNamesText({ services }: DesiredStack, plan: StackPlan, move: NamedMove): string {
+export function goneNamesText({ services }: DesiredStack, move: NamedMove): string {
   const { containerNames, current, installation } = move
   const started = services.map(({ Spec }) => Spec).filter(({ Name }) => !current.some((one) => one.Name === Name))
   const gone = installation.containers.filter(({ service }) => started.some(({ Name }) => Name === service))
@@ -64,13 +63,11 @@ export function goneNamesText({ services }: DesiredStack, plan: StackPlan, move:
   const example = lasting.find(({ service }) => containerNames.has(service)) ?? lasting[0] ?? gone[0]
   if (!example) return ''
   const { service, name } = example
-  const isKnown = (plan.FeatureLevel ?? 0) >= LEVELS.containerNames
-  const target = isKnown ? (containerNames.get(service) ?? name) : service
   return [
     '',
     `The engine no longer runs containers with these names: ${printable([...new Set(gone.map((one) => one.name))].sort().join(', '))}`,
-    `Scripts and cron jobs that use ${isKnown ? 'them need the socket' : "them need the service's name and the socket"} of a manager:`,
-    `  docker -H unix://${CLUSTER_SOCKET} exec ${printable(target)} COMMAND`,
+    'Scripts and cron jobs that use them need the socket of a manager:',
+    `  docker -H unix://${CLUSTER_SOCKET} exec ${printable(containerNames.get(service) ?? name)} COMMAND`,
     '',
   ].join('\n')
 }

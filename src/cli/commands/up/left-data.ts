@@ -69,7 +69,7 @@ export function requireComposeData(all: readonly LeftDataJson[], { stack, wanted
   throw new CliError(printable(text), LEFT_DATA_EXIT_CODE)
 }
 
-/** Has `status` show a hint. @returns false if the cluster is too old for that, or the data is on no node */
+/** Has `status` show a hint. @returns false if the cluster refuses that, or the data is on no node */
 export async function noteLeftData(client: ApiClient, { NodeReference, ...left }: LeftData): Promise<boolean> {
   if (left.Node === '') return false
   const body: LeftDataJson = { ...left, Node: NodeReference ?? left.Node }

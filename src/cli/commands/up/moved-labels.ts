@@ -1,7 +1,6 @@
-// Gives services the labels for `expose`, and for the node and the host names that they had under Compose. None replaces a task. Only a plan
-// shows whether the cluster supports these labels, so the first plan uses the deployed values. Pure.
+// Gives services the labels for `expose`, and for the node and the host names that they had under Compose. None replaces a task. They depend on
+// what the plan does with a service, so the first plan uses the deployed values. Pure.
 
-import { LEVELS } from '../../../api/feature-levels.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { exposedKeys } from '../../../api/networks/exposed-keys.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
@@ -58,7 +57,6 @@ export function withDeployedLabels(
 
 /** @param plan of the services with their deployed labels; the result is `desired` itself if no service gets anything */
 export function withMovedLabels(desired: DesiredStack, plan: StackPlan, move: Move): DesiredStack {
-  if ((plan.FeatureLevel ?? 0) < LEVELS.movedServices) return desired
   const all = desired.services.map(({ Spec }) => Spec)
   const next = withSpecs(desired, (spec) => {
     const action = actionOf(plan, spec)?.Action
@@ -66,7 +64,7 @@ export function withMovedLabels(desired: DesiredStack, plan: StackPlan, move: Mo
     if (action === 'none' && (hasJobMode(spec) || releaseSteps(spec.Labels).length > 0)) return spec
     const isTied = action === 'create' && hostTies(spec, all).length > 0
     const node = formerNodeName(spec.Labels) ?? (isTied ? composeNode(spec, move) : '')
-    const hostnames = action === 'create' ? composeHostnames(spec, plan, move) : ''
+    const hostnames = action === 'create' ? composeHostnames(spec, move) : ''
     const added = Object.entries({
       [EXPOSE]: exposeText(spec, move.exposed),
       [FORMER_NODE]: node,
@@ -122,8 +120,8 @@ function composeNode({ Name }: ServiceSpec, { installation }: Move): string {
   return installation.containers.find(({ service, node }) => service === Name && node !== '')?.node ?? ''
 }
 
-function composeHostnames(spec: ServiceSpec, { FeatureLevel = 0 }: StackPlan, { installation }: Move): string {
-  if (FeatureLevel < LEVELS.keptHostNames || !mayKeepHostname(spec) || spec.Labels?.[FORMER_HOSTNAMES]) return ''
+function composeHostnames(spec: ServiceSpec, { installation }: Move): string {
+  if (!mayKeepHostname(spec) || spec.Labels?.[FORMER_HOSTNAMES]) return ''
   return formerHostnamesText(installation.containers.filter(({ service }) => service === spec.Name))
 }
 

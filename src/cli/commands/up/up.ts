@@ -7,7 +7,6 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/stacks/project-files.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
-import { orUndefined } from '../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
@@ -81,13 +80,13 @@ async function conclude(
   const client = await context.client()
   const services = await stackServices(client, stack)
   const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
-  const routes = (await orUndefined(client.json<readonly RouteJson[]>('GET', '/swarmd/routes'))) ?? []
+  const routes = await client.json<readonly RouteJson[]>('GET', '/swarmd/routes')
   const dead = planned.flags.on('detach') ? [] : services.flatMap((one) => deadAddressWarnings(one, tasks, routes))
   for (const text of [...portWarnings(services, nodes), ...dead, ...endedWarnings(services, tasks, again)])
     context.stderr.write(`${text}\n`)
   const lines = (await addressRows(client, services, nodes, routes, planned.info)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
-  context.stdout.write(goneNamesText(desired, prepared.plan, planned))
+  context.stdout.write(goneNamesText(desired, planned))
 }
 
 /** @param finish changes the services after their data and images are settled */
@@ -163,10 +162,9 @@ async function deploy(
 }
 
 export function dataSite(context: Context, planned: PlannedProject, wanted: readonly ServiceSpec[]): DataSite {
-  const { project, flags, paths, current, volumes, nodes, installation, prepared } = planned
+  const { project, flags, paths, current, volumes, nodes, installation, isAdmin } = planned
   const change = { stack: project.name, paths, wanted, current, volumes }
-  const mayLook = planned.isAdmin && prepared.plan.ImageVolumes !== undefined
-  return { context, flags, project, change, installation, nodes, mayLook }
+  return { context, flags, project, change, installation, nodes, mayLook: isAdmin }
 }
 
 function knownOf({ project, current, volumes, installation, flags }: PlannedProject): Known {

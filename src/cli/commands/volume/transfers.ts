@@ -1,6 +1,5 @@
 // `swarmctl volume move` and `swarmctl volume copy` ask the managers to move or copy a volume, and show its progress.
 
-import { hasFailedOn } from '../../../api/convergence/older-texts.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
@@ -69,7 +68,7 @@ export async function copy(context: Context, flags: Flags, [volume = '', node]: 
   const ended = await follow(context, flags, begun, ({ CopyRequests: [next] }) => next && `copying to node ${next}`)
   for (const wanted of ended ? begun.CopyRequests : []) {
     const [before, after] = [begun, ended].map((state) => state?.Copies.find(({ Node }) => Node === wanted))
-    if (!after || after.TakenAt === before?.TakenAt || (ended && hasFailedOn(ended, wanted))) {
+    if (!after || after.TakenAt === before?.TakenAt || ended?.Problem?.Node === wanted) {
       throw new CliError(ended?.Problem?.Message ?? `the copy to node ${wanted} has failed`)
     }
     context.stdout.write(`Node ${wanted} has a copy of ${begun.Name}. Containers were paused for ${after.PauseMs}ms.\n`)

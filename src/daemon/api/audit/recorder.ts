@@ -4,7 +4,6 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { type AuditRecord, type IdentifiedRecord, storedRecord, UNKNOWN_USER } from '../../../api/cluster/audit.ts'
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import type { Log } from '../../../lib/log.ts'
 import type { Random } from '../../../lib/random.ts'
@@ -117,11 +116,10 @@ export class Recorder {
     }
   }
 
-  /** The cluster's id; undefined unless this node is a manager and the cluster's feature level includes audit records. */
+  /** The cluster's id; undefined unless this node is a manager. */
   #clusterId(): string | undefined {
     const state = this.#options.cluster.state()
-    const cluster = state.kind === 'manager' ? state.view.cluster() : undefined
-    return hasFeature(cluster, 'rbac') ? cluster?.id : undefined
+    return state.kind === 'manager' ? state.view.cluster()?.id : undefined
   }
 
   /** Commits the queued records; never rejects. On a non-manager they stay queued, as `--force-new-cluster` may make it a manager. */

@@ -1,6 +1,5 @@
 // Determines the rights with which a request is admitted, and checks whether its caller still has them.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { ADMIN, covers, type Rights } from '../../../api/rbac/rights.ts'
 import { forbidden, rightsOf } from '../../../manager/rbac/rights-of.ts'
 import type { IncomingRequest, NamedRequest } from '../http/authorized-request.ts'
@@ -22,12 +21,6 @@ export function skipsRoleCheck({ caller, via }: IncomingRequest): boolean {
 /** @throws {CodedError} FORBIDDEN; NOT_MANAGER for a caller whose rights only managers know */
 export function rightsFor(request: Request, state: ClusterState, wallMs: number): Rights {
   const { caller, name, via } = request
-  if (via === 'forwarded' && !request.isNamed && state.kind === 'manager' && hasFeature(state.view.cluster(), 'rbac')) {
-    throw forbidden(
-      'old-manager',
-      'the cluster has roles, and the manager that you asked is too old for them: upgrade its swarmd',
-    )
-  }
   if (skipsRoleCheck(request)) return ADMIN
   // Only the leader checks a forwarded request, because a manager that has lost the leadership may not know a new user yet.
   if (via === 'forwarded' && !(state.kind === 'manager' && state.isLeader)) throw notLeader()

@@ -1,7 +1,6 @@
 // A request as the authorizer receives it: who sent it, and whether it came directly, forwarded or through a tunnel.
 
-import { AS_HEADER } from '../../../api/rbac/caller.ts'
-import { forbidden } from '../../../manager/rbac/rights-of.ts'
+import { AS_HEADER, type Caller } from '../../../api/rbac/caller.ts'
 import { parseTarget } from '../../engine/api-version.ts'
 import type { IncomingRequest, Origin } from '../http/authorized-request.ts'
 import { CALLER_HEADER, parseCaller } from '../http/passed-headers.ts'
@@ -19,20 +18,25 @@ export function incomingRequestOf(
   { method = 'GET', url = '/' }: { readonly method?: string | undefined; readonly url?: string | undefined },
   header: (name: string) => string | undefined,
 ): IncomingRequest {
-  const { connection, caller, via } = origin
-  const as = header(AS_HEADER)
-  // A manager that supports `--as` passes the user on in CALLER_HEADER. So a manager that sends AS_HEADER is too old for `--as`.
-  if (as !== undefined && via !== 'client') throw forbidden('as', 'the manager that you asked is too old for --as')
-  const named = via === 'client' ? undefined : header(CALLER_HEADER)
+  const { connection, via } = origin
   return {
     connection,
-    caller: named !== undefined ? parseCaller(named) : as === undefined ? caller : { ...caller, as: userName(as) },
-    isNamed: named !== undefined,
+    caller: callerOf(origin, header),
     via,
     seesCluster: origin.seesCluster || (via !== 'forwarded' && header(VIEW_HEADER) === 'cluster'),
     method,
     target: parseTarget(url),
   }
+}
+
+function callerOf({ caller, via }: Origin, header: (name: string) => string | undefined): Caller {
+  if (via === 'client') {
+    const as = header(AS_HEADER)
+    return as === undefined ? caller : { ...caller, as: userName(as) }
+  }
+  const named = header(CALLER_HEADER)
+  // A forwarded request must name its caller, or it would get the rights of the manager that has passed it on.
+  return via === 'tunnel' && named === undefined ? caller : parseCaller(named ?? '')
 }
 
 /** Truncates a name that is longer than any valid user name, because the name is written to logs. */

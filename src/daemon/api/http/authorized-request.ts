@@ -48,8 +48,6 @@ export interface Origin {
 }
 
 export interface IncomingRequest extends Origin {
-  /** Whether the forwarding manager has sent the caller's identity. A manager whose version predates roles does not send it. */
-  readonly isNamed: boolean
   readonly method: string
   readonly target: Target
 }

@@ -39,7 +39,7 @@ export function forward(
     const meant = removalTargetId(cluster, call)
     // Only managers may set REMOVAL_HEADER, so a value from the client is dropped.
     const { [REMOVAL_HEADER]: _, ...headers } = endToEndHeaders(call.request.headers)
-    // The request is forwarded with an API version that every swarmd accepts, because an older leader refuses newer versions. This is safe,
+    // The request is forwarded with an API version that every swarmd accepts, whatever its engine is. This is safe,
     // because the leader's answers do not differ in the newer versions.
     const { path, search } = parseTarget(url)
     const version = versionPrefix(Math.min(call.version, PEER_MINOR))

@@ -1,6 +1,5 @@
 // Runs a route's handler where the route says: on a manager whose state is current, or on the leader. During an election, requests wait.
 
-import { hasFeature } from '../../../api/feature-levels.ts'
 import { serviceSpecDecoder } from '../../../api/validation/service-decoder.ts'
 import { errorCode } from '../../../lib/errors.ts'
 import { type Clock, sleep } from '../../../lib/time/clock.ts'
@@ -64,10 +63,8 @@ export class RoutePlaces {
       call.authorized.confirm()
       if (manager.leader === undefined) return 'retry'
       requireKnownSettings(manager.view, call)
-      // A leader that predates rbac writes no audit records.
-      const leaderRecords = hasFeature(manager.view.cluster(), 'rbac')
       const result = await forward(cluster, clock, manager.leader, call, url)
-      if (result === 'answered' && leaderRecords) call.authorized.trail.recordedByLeader()
+      if (result === 'answered') call.authorized.trail.recordedByLeader()
       return result
     })
   }
@@ -121,7 +118,7 @@ export class RoutePlaces {
   }
 }
 
-/** Makes a follower refuse settings that are too new for the cluster: an older leader would store the label and ignore it. */
+/** Makes a follower refuse settings that are too new for the cluster: a leader of 0.9.0 would store the label and ignore it. */
 function requireKnownSettings(view: StoreView, call: Call): void {
   if ((view.cluster()?.featureLevel ?? 0) >= OWN_FEATURE_LEVEL) return
   const { path } = call.authorized.name

@@ -19,7 +19,7 @@ import { plannedFilters, stackServices } from '../stack-objects.ts'
 import { backgroundText, lateLines, timeoutText, waitForServices, warnOfOptional } from '../wait.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import type { ReleaseWatch, Watched } from './release-watch.ts'
-import { isLate, isLive, type StackReleases, titleOf } from './stack-releases.ts'
+import { isLive, type StackReleases, titleOf } from './stack-releases.ts'
 
 export interface Awaiting extends ReleaseFlags {
   readonly releases: StackReleases
@@ -200,13 +200,13 @@ function failureOf({ release, open }: Watched, timeoutMs: number): ReleaseFailur
   const { State, Steps } = release
   const reason = release.Reason ? `: ${printable(release.Reason)}` : ''
   const failed = Steps.filter((step) => step.State === 'failed')
-  const hasTimedOut = timeoutMs > 0 && (State === 'running' || failed.some(isLate)) && open.length > 0
+  const hasTimedOut = timeoutMs > 0 && (State === 'running' || failed.some((step) => step.TimedOut)) && open.length > 0
   const held = Steps.filter((step) => step.State === 'waiting').map(({ Service }) => Service)
-  const goesOn = hasTimedOut && failed.every(isLate) && !release.RollbackOnFailure
+  const goesOn = hasTimedOut && failed.every((step) => step.TimedOut) && !release.RollbackOnFailure
   const end = State === 'overtaken' ? 'is not live' : State === 'running' || goesOn ? 'is not live yet' : 'has failed'
   const reasons = [
     ...failed
-      .filter((step) => !(hasTimedOut && isLate(step)))
+      .filter((step) => !(hasTimedOut && step.TimedOut))
       .map(({ Service, Reason = 'failed' }) => `${Service}: ${printable(Reason)}`),
     ...(hasTimedOut ? lateLines(timeoutMs, open) : []),
   ]

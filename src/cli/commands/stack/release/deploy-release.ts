@@ -1,18 +1,16 @@
 // Deploys a plan as a release. The leader creates the networks, secrets and configs that are sent with the release, and removes unused ones
-// when the release is live. In an older cluster, swarmctl creates and removes these objects itself.
+// when the release is live. Objects that do not fit into that request, swarmctl creates before it.
 
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import { preStartSteps, releaseSteps } from '../../../../api/hooks/pre-start.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type { ReleaseAnswer } from '../../../../api/releases/json.ts'
-import { hasProjectFiles } from '../../../../api/stacks/project-files.ts'
 import type { BaseObject, StackPlan } from '../../../../api/stacks/stack-plan.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
-import { removeSurplus } from '../apply-plan.ts'
 import { announceObject, CreatedObjects, isRefusal } from '../created-objects.ts'
 import { type DesiredStack, wantedStack } from '../desired-stack.ts'
 import { makePlan } from '../make-plan.ts'
@@ -26,7 +24,6 @@ import { ReleaseWatch } from './release-watch.ts'
 import {
   fitsOneRequest,
   isNewObject,
-  NEEDS_RELEASES,
   type SentRequest,
   StackReleases,
   sentObjects,
@@ -58,35 +55,30 @@ export async function releasesFor(
     firstStartMs,
   }: Pick<ReleaseChoice, 'message' | 'rollsBackOnFailure' | 'stopSeconds' | 'firstStartMs'>,
 ): Promise<StackReleases | undefined> {
-  // Only a cluster of feature level 12 sends `Surplus`. An older one would mount the packs as they are.
-  if (!plan.Surplus && services.some(hasProjectFiles))
-    throw new CliError('mounted files of a project need a newer swarmd: upgrade every manager. Nothing was changed.')
-  // An older leader would ignore the time, and stop a migration after ten minutes.
+  // A leader of 0.9.0 would ignore the time, and stop a migration after ten minutes.
   if (firstStartMs !== undefined && (plan.FeatureLevel ?? 0) < LEVELS.firstStartTimes)
     throw new CliError(
       `--first-start needs feature level ${LEVELS.firstStartTimes}: upgrade swarmd on every manager, or leave the flag out. Nothing was changed.`,
     )
-  const releases = new StackReleases(await context.client(), context.clock, plan.Stack)
-  const seconds = await sendableStopSeconds(await context.client(), stopSeconds, stoppedByPlan(plan))
+  const client = await context.client()
+  const seconds = await sendableStopSeconds(client, stopSeconds, stoppedByPlan(plan))
   const isSwarmd = plan.StoreVersion !== undefined
-  const areKept = isSwarmd && (await releases.areKept())
   const others = plan.Base.filter(({ Kind }) => Kind === 'service').map(({ Name }) => Name)
   const count = new Set([...others, ...services.map(({ Spec }) => Spec.Name)]).size
-  if (areKept && services.length > 0 && count <= LIMITS.releaseServices) return releases
-  // `pre_start` steps need a release, except steps with `per_replica`. A daemon without releases cannot run `per_replica` steps either: it
+  if (isSwarmd && services.length > 0 && count <= LIMITS.releaseServices)
+    return new StackReleases(client, context.clock, plan.Stack)
+  // `pre_start` steps need a release, except steps with `per_replica`. A Docker Engine cannot run `per_replica` steps either: it
   // would store their label and ignore it.
-  const hooked = services.find(({ Spec }) => (areKept ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
+  const hooked = services.find(({ Spec }) => (isSwarmd ? releaseSteps : preStartSteps)(Spec.Labels).length > 0)
   const needs = [
     ...(rollsBackOnFailure && services.length > 0 ? ['rollback on failure'] : []),
     ...(message !== '' && services.length > 0 ? ['--message'] : []),
     ...(seconds !== undefined && stoppedByPlan(plan).length > 0 ? ['--timeout'] : []),
     ...(firstStartMs !== undefined && services.length > 0 ? ['--first-start'] : []),
     ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
-    // An older swarmd ignores `KeepScale` in its plan, and would reset the number of replicas.
-    ...(isSwarmd && !areKept && services.some(({ KeepScale }) => KeepScale) ? ['keeping the scale'] : []),
   ]
   if (needs.length === 0) return undefined
-  const lack = areKept ? `a stack of at most ${LIMITS.releaseServices} services` : NEEDS_RELEASES
+  const lack = isSwarmd ? `a stack of at most ${LIMITS.releaseServices} services` : 'a cluster of swarmd'
   throw new CliError(`${needs.join(' and ')} ${needs.length === 1 ? 'needs' : 'need'} ${lack}. Nothing was changed.`)
 }
 
@@ -103,7 +95,7 @@ export async function deployRelease(
   deployment.announce(answer)
   const names = new Set(desired.services.map(({ Spec }) => Spec.Name))
   if (await awaitRelease(context, answer, (name) => names.has(name), { ...choice, releases, watch }))
-    await deployment.cleanUp(answer)
+    await deployment.reportCleanUp(answer)
 }
 
 interface Parts {
@@ -156,39 +148,19 @@ class Deployment {
     }
   }
 
-  /** Prints what the leader has cleaned up after the release, or does the clean-up itself. An error here does not affect the release. */
-  async cleanUp(answer: ReleaseAnswer): Promise<void> {
-    try {
-      await (this.#plan.Surplus ? this.#reportCleanUp(answer) : this.#removeSurplus())
-    } catch (error) {
-      if (!(error instanceof CliError)) throw error
-      this.#parts.context.stderr.write(`Keeping unused networks, secrets and configs for now: ${error.message}\n`)
-    }
-  }
-
-  async #reportCleanUp({ Outcome, Release, CleanUp = [] }: ReleaseAnswer): Promise<void> {
+  /** Prints what the leader has cleaned up after the release. An error here does not affect the release. */
+  async reportCleanUp({ Outcome, Release, CleanUp = [] }: ReleaseAnswer): Promise<void> {
     const { context, watch } = this.#parts
     const isOfRelease = Outcome === 'new' && this.#plan.Surplus?.length
-    for (const { Kind, Name, State, Reason = '' } of isOfRelease ? await watch.cleanUpOf(Release) : CleanUp) {
-      if (State === 'removed') context.stdout.write(`Removing ${Kind} ${Name}\n`)
-      if (State === 'kept') context.stderr.write(`Keeping ${Kind} ${Name} for now: ${printable(Reason)}\n`)
+    try {
+      for (const { Kind, Name, State, Reason = '' } of isOfRelease ? await watch.cleanUpOf(Release) : CleanUp) {
+        if (State === 'removed') context.stdout.write(`Removing ${Kind} ${Name}\n`)
+        if (State === 'kept') context.stderr.write(`Keeping ${Kind} ${Name} for now: ${printable(Reason)}\n`)
+      }
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      context.stderr.write(`Keeping unused networks, secrets and configs for now: ${error.message}\n`)
     }
-  }
-
-  /**
-   * Removes the networks, secrets and configs that neither a service nor a kept release needs now. Objects that are newer than the
-   * deployment's plan stay, because another deployment is about to use them.
-   */
-  async #removeSurplus(): Promise<void> {
-    const { context, client, choice } = this.#parts
-    const { Base, Actions } = this.#plan
-    const actions = new Map(Actions.map(({ ID, Action }) => [ID, Action]))
-    const mayGo = ({ Kind, ID }: BaseObject): boolean =>
-      Kind !== 'service' && (actions.get(ID) === 'remove' || (!actions.has(ID) && !choice.isPlanFixed))
-    const ids = new Set(Base.filter(mayGo).map(({ ID }) => ID))
-    if (ids.size === 0) return
-    const now = await this.#planAgain()
-    await removeSurplus(context, client, { Actions: now.Actions.filter(({ ID = '' }) => ids.has(ID)) })
   }
 
   /** Sends the release. After a refusal, makes a new plan; if that plan shows that somebody else has changed the objects, tries again. */
@@ -211,7 +183,7 @@ class Deployment {
   async #ask(): Promise<ReleaseAnswer> {
     const { context, releases, desired } = this.#parts
     const plan = this.#plan
-    if (plan.Surplus && !this.#hasObjects) {
+    if (!this.#hasObjects) {
       const coming = plan.Actions.filter(isNewObject).map(({ Kind, Name }) => ({ kind: Kind, name: Name, id: '' }))
       const request = { ...(await this.#request(coming)), ...sentObjects(desired, plan) }
       if (fitsOneRequest(request)) {
@@ -219,16 +191,16 @@ class Deployment {
         if (answer.Outcome !== 'busy') for (const action of plan.Actions) announceObject(context, desired, action)
         return answer
       }
+      await this.#created.create(desired, plan)
+      this.#hasObjects = true
     }
-    if (!this.#hasObjects) await this.#created.create(desired, plan)
-    this.#hasObjects = true
     return await releases.deploy(await this.#request(this.#created.all))
   }
 
   /** @param created the plan's new objects; without ids if the leader creates them */
   async #request(created: readonly Removal[]): Promise<SentRequest> {
     const { context, watch, desired, choice } = this.#parts
-    const { Surplus, Actions, FeatureLevel = 0 } = this.#plan
+    const { Surplus = [], Actions, FeatureLevel = 0 } = this.#plan
     const services = await plannedServices(context, desired, this.#plan, created, choice.sendAuth)
     const planned = new Set(Actions.filter(({ Action }) => Action === 'remove').map(({ ID }) => ID))
     return {
@@ -240,7 +212,7 @@ class Deployment {
       })),
       Prune: desired.prune,
       ...(desired.startsEnded && { StartEnded: true }),
-      ...(Surplus && { CleanUp: Surplus.filter((id) => !choice.isPlanFixed || planned.has(id)) }),
+      CleanUp: Surplus.filter((id) => !choice.isPlanFixed || planned.has(id)),
       ...(choice.stopSeconds !== undefined && FeatureLevel >= LEVELS.stopTimes && { StopSeconds: choice.stopSeconds }),
       ...(choice.firstStartMs !== undefined && { FirstStartMs: choice.firstStartMs }),
       ...(choice.optional?.length && !choice.rollsBackOnFailure && { Optional: choice.optional }),

@@ -16,7 +16,7 @@ import { ProgressDisplay } from '../../../output/progress-display.ts'
 import { FailureReport } from '../../failure/failure-report.ts'
 import { WaitNotice } from '../../failure/wait-notice.ts'
 import { POLL_MS, readStack, ServiceWait, type StackReading, type WaitOptions } from '../wait.ts'
-import { isLate, RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
+import { RELEASE_TIMEOUT_MS, type StackReleases, titleOf } from './stack-releases.ts'
 
 /**
  * Poll interval while steps are being applied. It is short, because the leader applies a step as soon as nothing blocks it, and a command
@@ -228,7 +228,7 @@ class ReleaseProgress {
     const isReplaced = State === 'overtaken' || TakenBackBy !== undefined
     const services = new Map([...reading.services.values()].map((service) => [service.Spec.Name, service]))
     for (const stored of Steps) {
-      const step = isLate(stored) ? { ...stored, State: 'applied' as const } : stored
+      const step = stored.TimedOut ? { ...stored, State: 'applied' as const } : stored
       const { Service: name } = step
       const isOpen = step.State === 'waiting' || step.State === 'applied'
       const isSettled = !isOpen && this.#lines.get(name)?.isOpen === false

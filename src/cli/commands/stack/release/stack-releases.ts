@@ -1,7 +1,5 @@
 // The requests for the releases of one stack, and the networks, secrets and configs that are sent with a release.
 
-import { hasTimedOut } from '../../../../api/convergence/older-texts.ts'
-import { LEVELS } from '../../../../api/feature-levels.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import type {
   DeployRequest,
@@ -16,7 +14,6 @@ import { type Clock, sleep } from '../../../../lib/time/clock.ts'
 import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
 import { ConnectionError } from '../../../docker/connection-error.ts'
 import { RetryingReader } from '../../../docker/retrying-reader.ts'
-import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { payloadSpec } from '../created-objects.ts'
 import type { DesiredStack } from '../desired-stack.ts'
@@ -24,13 +21,6 @@ import type { DesiredStack } from '../desired-stack.ts'
 /** How long swarmctl waits for the managers to answer or to apply a step. It is long enough for a manager to restart. */
 export const RELEASE_TIMEOUT_MS = 60_000
 const REPEAT_MS = 200
-/**
- * The statuses that mean that the cluster has no releases. An older swarmd answers the unknown path with 404 to admins and with 403 to all
- * others. A new swarmd answers 501 while another manager is older.
- */
-const NO_RELEASES: ReadonlySet<number> = new Set([403, 404, 501])
-
-export const NEEDS_RELEASES: string = `a cluster of swarmd whose managers all have feature level ${LEVELS.releases}`
 
 export class StackReleases {
   readonly stack: string
@@ -45,20 +35,16 @@ export class StackReleases {
     this.#path = `/swarmd/stacks/${encodeURIComponent(stack)}`
   }
 
-  async areKept(): Promise<boolean> {
-    return await this.#succeeds('GET')
-  }
-
-  /** Deletes the stack's history, which also ends a running release. @returns false if the daemon keeps no releases, or refuses */
-  async remove(): Promise<boolean> {
-    return await this.#succeeds('DELETE')
+  /** Deletes the stack's history, which also ends a running release. A Docker Engine has none, and a refusal is left to the next request. */
+  async remove(): Promise<void> {
+    await this.#client.text('DELETE', `${this.#path}/releases`).catch((error: unknown) => {
+      if (!(error instanceof DaemonError && (error.status === 403 || error.status === 404))) throw error
+    })
   }
 
   /** Oldest first. */
-  async list(): Promise<readonly ReleaseJson[]> {
-    const releases = await orUndefined(this.#client.json<ReleaseJson[]>('GET', `${this.#path}/releases`))
-    if (!releases) throw new CliError(`this daemon keeps no releases: they need ${NEEDS_RELEASES}`)
-    return releases
+  list(): Promise<readonly ReleaseJson[]> {
+    return this.#client.json<ReleaseJson[]>('GET', `${this.#path}/releases`)
   }
 
   /** Fetches one release; undefined if it is not in the stack's history. */
@@ -97,22 +83,9 @@ export class StackReleases {
       )
     }
   }
-
-  async #succeeds(method: string): Promise<boolean> {
-    try {
-      await this.#client.text(method, `${this.#path}/releases`)
-      return true
-    } catch (error) {
-      if (error instanceof DaemonError && NO_RELEASES.has(error.status)) return false
-      throw error
-    }
-  }
 }
 
 export const isLive = ({ State }: ReleaseJson): boolean => State === 'live' || State === 'superseded'
-
-/** Whether the leader has marked a step as failed because it was unfinished at the release's timeout. */
-export const isLate = hasTimedOut
 
 /** "Release 4 of stack shop" */
 export const titleOf = ({ Number: number, Stack }: Pick<ReleaseJson, 'Stack' | 'Number'>): string =>

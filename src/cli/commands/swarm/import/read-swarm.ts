@@ -177,7 +177,7 @@ function chosenPorts({ Spec, Endpoint }: ServiceJson): readonly string[] {
     })
 }
 
-/** Whether the daemon refused a request below /swarmd/ because it is a Docker Engine, or its cluster is too old. */
+/** Whether the daemon refused a request below /swarmd/ because it is a Docker Engine, or its cluster takes no claims of volumes. */
 export function isUnsupported(error: unknown): boolean {
   return error instanceof DaemonError && (error.status === 404 || error.status === 501)
 }

@@ -1,7 +1,6 @@
 // The requests of `stack deploy --build`, below `/swarmd/stacks/{name}/images`. swarmctl offers an image, uploads the layers that this
 // manager lacks, and lets the manager push it to the nodes. A deployer cannot use images or layers that were uploaded for another stack.
 
-import { LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
 import { type BuiltImage, builtPrefix, parseBuiltImage, variantNames } from '../../../../api/images/built-image.ts'
 import { fingerprint } from '../../../../api/images/image-content.ts'
 import type { BuildPlatformsJson, OfferAnswer } from '../../../../api/images/json.ts'
@@ -49,7 +48,6 @@ export function builtImageRoutes(server: Server): readonly Route[] {
   ): Route =>
     managerRoute(method, path, { action: 'deploy', object: 'stack', ...options }, async (call, state) => {
       if (!sees(call.rights, call.id)) throw forbidden('stack', `the stack ${call.id} is not one of yours`)
-      requireLevel(state.view.cluster(), LEVELS.builtImages, '--build', 'FEATURE_LEVEL')
       await handle(server, call, state)
     })
   return [

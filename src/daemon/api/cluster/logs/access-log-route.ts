@@ -163,7 +163,7 @@ class ProxyLog {
       await this.#chunks.return?.()
       // An unreachable node is reported only if its proxy may still run, because ended tasks stay in the task history for long.
       if (mayRun(this.#task) || errorCode(error) !== 'NODE_UNREACHABLE')
-        this.#problem = errorCode(error) === 'STREAM_UNKNOWN' ? 'its swarmd is too old' : errorMessage(error)
+        this.#problem = errorMessage(error)
     }
   }
 

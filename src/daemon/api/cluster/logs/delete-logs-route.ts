@@ -10,7 +10,7 @@ import type { StreamAccess } from '../../cluster-access.ts'
 import { sendJson } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { keepsLogs, nodeName } from './kept-log-streams.ts'
+import { nodeName } from './kept-log-streams.ts'
 
 const ANSWER_MS = 15_000
 const NAME_CHARACTERS = 63
@@ -41,7 +41,7 @@ export function deleteLogsRoute({ cluster, clock }: ServerContext<StreamAccess>)
           Missing.push(`${nodeName(node)}: ${node.status.state === 'down' ? 'it is down' : errorMessage(error)}`)
           return 0
         })
-      const counts = await Promise.all(view.list('node').filter(keepsLogs).map(deleteOn))
+      const counts = await Promise.all(view.list('node').map(deleteOn))
       const Deleted = counts.reduce((sum, count) => sum + count, 0)
       sendJson(call, 200, { Deleted, Missing: Missing.sort() } satisfies DeletedLogsJson)
     },

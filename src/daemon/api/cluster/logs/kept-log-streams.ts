@@ -43,10 +43,6 @@ export interface KeptLogs {
 
 const ANSWER_MS = 5_000
 
-export function keepsLogs(node: Node | undefined): boolean {
-  return (node?.olderLevel ?? Infinity) >= LEVELS.keptLogs
-}
-
 export function nodeName({ description, id }: Node): string {
   return description.Hostname || id
 }
@@ -66,7 +62,6 @@ export async function openKeptLogs(
     const query: KeptQuery = { subject, stacks, except: storedOn.get(node.id)?.map(({ id }) => id) ?? [] }
     const answered = new AbortController()
     try {
-      if (!keepsLogs(node)) throw new Error('its swarmd is too old to keep logs')
       if (node.status.state === 'down') throw new Error('it is down')
       const stream = new NodeStream(
         node.id,

@@ -4,7 +4,7 @@
 import { encodeFrame, STREAM } from '../../../../api/logs/log-frames.ts'
 import { GREP_HEADER, MISSING_HEADER } from '../../../../api/logs/log-headers.ts'
 import type { LogOptions } from '../../../../api/logs/log-options.ts'
-import { compileGrep, LogSearch } from '../../../../api/logs/log-search.ts'
+import { compileGrep } from '../../../../api/logs/log-search.ts'
 import { type Task, taskName } from '../../../../api/objects.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
 import { backoffMs } from '../../../../lib/async/backoff.ts'
@@ -17,7 +17,7 @@ import { parseUnixTime } from '../../engine/events-route.ts'
 import { breakOff, type Call, flagParameter, parameter, writeChunk } from '../../http/call.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { keepsLogs, nodeName } from './kept-log-streams.ts'
+import { nodeName } from './kept-log-streams.ts'
 import { LogLines } from './log-lines.ts'
 import { type LogPlan, planLogs } from './log-plan.ts'
 import type { LogSource } from './log-source.ts'
@@ -165,13 +165,8 @@ async function relayLogs(
       }
     }
   const followedId = options.follow ? source.serviceId : undefined
-  const search = new LogSearch(clock)
   const logOf = (task: Task): Log => {
-    const fromNode = (asked: LogOptions) => cluster.taskLogs(task, asked, output.signal)
-    const open = (asked: LogOptions) => {
-      const searches = keepsLogs(wholeView(state.view).get('node', task.nodeId))
-      return lines.ofTask(task, searches ? fromNode(asked) : search.read(fromNode, asked, output.signal))
-    }
+    const open = (asked: LogOptions) => lines.ofTask(task, cluster.taskLogs(task, asked, output.signal))
     const isWanted = () => !output.signal.aborted && state.view.get('task', task.id) !== undefined
     const pause = (delayMs: number) => sleep(clock, delayMs, output.signal)
     const asked = { ...lines.asked(options), tail: plan.tailOf(task) }

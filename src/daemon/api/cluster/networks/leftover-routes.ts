@@ -45,7 +45,7 @@ export function leftoverRoutes(server: Server): readonly Route[] {
   ]
 }
 
-/** Ignores nodes that are silent or too old for the request: their own sweep removes the parts later. */
+/** Ignores silent nodes: their own sweep removes the parts later. */
 async function removeEverywhere({ cluster, clock }: Server, call: Call): Promise<void> {
   // In the caller's view, the networks of other stacks would look removed.
   const { view } = requireManager(cluster.state())

@@ -16,10 +16,6 @@ type Server = ServerContext<NetworkAccess>
 /** Time limit for the nodes' answers. It is long, because a node that tests many unreachable peers answers late. */
 const ANSWER_WITHIN_MS = 60_000
 
-const HINTS: Readonly<Record<string, string>> = {
-  STREAM_UNKNOWN: '; its swarmd is an older version without this check',
-}
-
 export function networkCheckRoutes(server: Server): readonly Route[] {
   return [
     leaderRoute(
@@ -72,7 +68,7 @@ async function check(server: Server, call: Call, state: ManagerState): Promise<v
         return {
           node,
           answer: {
-            error: `${errorMessage(error)}${HINTS[errorCode(error) ?? ''] ?? ''}`,
+            error: errorMessage(error),
             isTimeout: errorCode(error) === 'STREAM_TIMEOUT',
           },
         }

@@ -1,7 +1,6 @@
 // The requests of `swarmctl port-forward`. For each connection, a manager chooses a task of the service, and the task's node connects to the
 // port.
 
-import { LEVELS } from '../../../../api/feature-levels.ts'
 import type { Service, Task } from '../../../../api/objects.ts'
 import { standsForText } from '../../../../api/services/external-host.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
@@ -61,8 +60,6 @@ export function forwardRoutes(server: ServerContext<StreamAccess>): readonly Rou
         const { view } = requireManager(authorized.state())
         const task = taskToReach(view, find(view, 'service', authorized.id))
         const node = enterTask(authorized, task)
-        if ((node.olderLevel ?? LEVELS.portForward) < LEVELS.portForward)
-          throw new CodedError('UNIMPLEMENTED', `node ${nameOf(node)} cannot forward ports: upgrade its swarmd`)
         if (authorized.rights.role !== 'admin') await authorized.trail.commit()
         return upgradeAtNode(
           authorized,

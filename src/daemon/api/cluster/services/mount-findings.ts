@@ -47,7 +47,7 @@ export function bindSourceRoute({ engine, clock }: ServerContext): Route {
   )
 }
 
-/** A node that does not answer in time, or is too old, has no findings. */
+/** A node that does not answer in time has no findings. */
 export async function askNodes(
   engines: ClusterEngines,
   questions: readonly NodeQuestions[],

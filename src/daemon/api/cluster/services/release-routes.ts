@@ -2,7 +2,6 @@
 // would change.
 
 import { createHash } from 'node:crypto'
-import { hasFeature, LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import { holderOf } from '../../../../api/rbac/caller.ts'
 import type { ReleaseAnswer, ReleaseOptions } from '../../../../api/releases/json.ts'
@@ -131,7 +130,6 @@ function checked(route: ClusterRoute): ClusterRoute {
   return {
     ...route,
     handle: async (call, state) => {
-      requireLevel(state.view.cluster(), LEVELS.releases, 'a release', 'FEATURE_LEVEL')
       checkCount("characters in a stack's name", LIMITS.stackNameCharacters, call.id.length)
       await route.handle(call, state)
     },
@@ -216,9 +214,10 @@ async function sendPlan(
   const wanted = { ...given, Services: forVersion(given.Services, call) }
   const plan = planStackDeployment(view, stack, wanted)
   if (call.rights.role !== 'admin') authorizePlan(view, call, wanted, plan.Actions)
-  const surplus = stack !== ANY_STACK &&
-    hasFeature(view.cluster(), 'releaseObjects') && { Surplus: surplusObjects(view, wanted, plan) }
-  const answer = { ...(stack === ANY_STACK ? plan : withRelease(view, call.rights, wanted, plan)), ...surplus }
+  const answer =
+    stack === ANY_STACK
+      ? plan
+      : { ...withRelease(view, call.rights, wanted, plan), Surplus: surplusObjects(view, wanted, plan) }
   if (isSentAsRelease(view, wanted, plan)) {
     const request = plannedRequest(view, wanted, plan)
     // Users read the plan of `up` before they stop Compose.
@@ -231,10 +230,11 @@ async function sendPlan(
   const findings = await askNodes(engines, nodeQuestions(view, [...specs, ...unlisted], call.rights.role === 'admin'))
   const dropped = given.Services.flatMap(({ Spec }) => droppedKeyWarnings(Spec, call.version))
   const Warnings = [...(answer.Warnings ?? []), ...dropped, ...mountWarnings(view, specs, findings)]
-  const images = hasFeature(view.cluster(), 'projectHabits') && {
+  sendJson(call, 200, {
+    ...answer,
     ImageVolumes: imageVolumesOf(specs, findings),
     ...(unlisted.length > 0 && { UnlistedVolumes: imageVolumesOf(unlisted, findings) }),
-  }
-  const FeatureLevel = view.cluster()?.featureLevel
-  sendJson(call, 200, { ...answer, ...images, FeatureLevel, ...(Warnings.length > 0 && { Warnings }) })
+    FeatureLevel: view.cluster()?.featureLevel,
+    ...(Warnings.length > 0 && { Warnings }),
+  })
 }

@@ -2,7 +2,6 @@
 // `GET /swarmd/node-status`: what any node knows about its own tasks.
 // `GET /swarmd/unresumed`: what would stay down after a boot without a leader.
 
-import { hasFeature } from '../../../../api/feature-levels.ts'
 import { inSlices } from '../../../../lib/async/slices.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
@@ -81,9 +80,8 @@ async function answer(server: ServerContext, call: Call): Promise<void> {
     sendJson(call, 200, await inSlices(clusterStatus(state.view, facts, stacks), clock))
   }
   const state = requireManager(call.state())
-  // The request goes to the leader, because only the leader knows which managers are reachable. In a cluster with older managers this
-  // manager answers itself, because the leader may not know this route.
-  if (hasLeader && !state.isLeader && hasFeature(state.view.cluster(), 'notifications'))
+  // The request goes to the leader, because only the leader knows which managers are reachable.
+  if (hasLeader && !state.isLeader)
     await server.onLeader(call, send)
   else await send(state)
 }

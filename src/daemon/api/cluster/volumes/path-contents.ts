@@ -61,7 +61,7 @@ export function pathContentsRoutes(server: ServerContext<StreamAccess>): readonl
   ]
 }
 
-/** A node that lacks a path, does not answer or is too old has no entry. */
+/** A node that lacks a path or does not answer has no entry. */
 export async function askForContents(
   engines: ClusterEngines,
   view: StoreView,

@@ -242,7 +242,7 @@ function withFolderChoice(view: StoreView, place: Place, call: Call): Place {
   const strip = parameter(call, 'strip') || '0'
   if (!/^\d{1,2}$/.test(strip)) throw refusal('the number of folders to strip must be from 0 to 99')
   const Strip = Number(strip)
-  // An older node would ignore `Strip`, and restore the folder.
+  // A node of 0.9.0 would ignore `Strip`, and restore the folder.
   if (Strip > 0 && (view.get('node', place.nodeId)?.olderLevel ?? LEVELS.strippedFolders) < LEVELS.strippedFolders)
     throw new CodedError('CONFLICT', `the swarmd of node ${nodeName(view, place.nodeId)} is too old to strip folders`)
   return { ...place, options: { ...place.options, Strip, ChecksFolder: flagParameter(call, 'check-folder') } }
@@ -254,9 +254,6 @@ function fillPlace(view: StoreView, input: string, labelsJson: string): Place {
   const node = find(view, 'node', reference)
   if (view.volumesNamed(checkedName(name)).length > 0)
     throw new CodedError('CONFLICT', `the volume ${name} exists already, and stays as it is: repeat the command`)
-  // An older node would ignore `IsFill`, and replace data.
-  if ((node.olderLevel ?? LEVELS.projectFiles) < LEVELS.projectFiles)
-    throw new CodedError('CONFLICT', `the swarmd of node ${nodeName(view, node.id)} is too old for this`)
   return { nodeId: node.id, name, options: { Labels: decodeBody(labels, labelsJson || '{}'), IsFill: true } }
 }
 
@@ -280,11 +277,8 @@ async function passOn(
 ): Promise<void> {
   requireVolumeRecords(view)
   const { nodeId, name, options } = placeOf(view, call.id)
-  const node = view.get('node', nodeId)
   const shown = `node ${nodeName(view, nodeId)}`
-  if (isDown(node)) throw new CodedError('CONFLICT', `${shown} is down`)
-  if (node?.description.VolumeProblem === undefined)
-    throw new CodedError('CONFLICT', `the swarmd of ${shown} is too old for this`)
+  if (isDown(view.get('node', nodeId))) throw new CodedError('CONFLICT', `${shown} is down`)
   const engine = new Engine({ kind: 'dialed', name: shown, dial: () => server.cluster.dialNode(nodeId) }, server.clock)
   call.request.url = `/swarmd/node-volumes/${checkedName(name)}/${part}?options=${encodeURIComponent(JSON.stringify(options))}`
   Object.assign(call.request.headers, callerHeader(call.caller))
