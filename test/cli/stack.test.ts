@@ -2,18 +2,20 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { Service, Task } from '../../src/api/objects.ts'
 import type { TaskState, UpdateStatus } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'
 import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
-import { aTask, statusOf } from '../support/objects.ts'
+import { aService, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { type Ran, swarmctl } from './compose-run.ts'
@@ -33,6 +35,20 @@ async function serve(test: Test, isManager = true) {
     socket,
     cluster,
     write,
+    /** From now on, commands reach the cluster as they would a Docker Engine, which has no routes below /swarmd/. */
+    withoutReleases: async () => {
+      const engine = createServer((asked, response) => {
+        const { method, url: path = '', headers } = asked
+        if (path.includes('/swarmd/')) return void response.writeHead(404).end('page not found')
+        const passed = request({ socketPath: socket, method, path, headers }, (answer) =>
+          answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+        )
+        asked.pipe(passed)
+      })
+      await once(engine.listen(join(folder, 'engine.sock')), 'listening')
+      test.teardown(() => void engine.close().closeAllConnections())
+      environment.DOCKER_HOST = `unix://${folder}/engine.sock`
+    },
     service: (name: string) => cluster.store.byName('service', name)!,
     stack: (words: readonly string[], stdin = '', more: Readonly<Record<string, string>> = {}) =>
       swarmctl(['stack', ...words], { ...environment, ...more }, stdin),
@@ -62,10 +78,11 @@ function setUpdateStatus({ cluster }: Served, service: Service, status: UpdateSt
   cluster.apply([{ kind: 'update', object: { ...service, updateStatus }, expectedVersion: service.meta.version }])
 }
 
-function withoutReleases({ cluster }: Served): void {
-  const stored = cluster.store.cluster()!
-  const object = { ...stored, featureLevel: LEVELS.releases - 1 }
-  cluster.apply([{ kind: 'update', object, expectedVersion: stored.meta.version }])
+function outgrowReleases({ cluster }: Served): void {
+  const services = Array.from({ length: LIMITS.releaseServices }, (_, at) =>
+    aService(`filler${at}`, { spec: { Name: `st_filler${at}`, Labels: { [STACK_LABEL]: 'st' } } }),
+  )
+  cluster.apply(services.map((object) => ({ kind: 'create', object })))
 }
 
 const WEB = 'services:\n  web: {image: nginx:1, deploy: {update_config: {monitor: 1ms}}}\n'
@@ -129,7 +146,7 @@ t.test('--prune removes only services of this stack that the file no longer has'
   t.match(pruned.stdout, /^Removing service st_a\nUpdating service st_b /)
   const names = () => new Set(served.cluster.store.list('service').map(({ spec }) => spec.Name ?? ''))
   t.same(names(), new Set(['other_a', 'st_a', 'st_b']), 'not while the other service does not run')
-  withoutReleases(served)
+  await served.withoutReleases()
   await served.deploy('services: {b: {image: x}}', '--prune')
   t.same(names(), new Set(['other_a', 'st_b']))
 })
@@ -191,7 +208,8 @@ t.test('a secret with new contents replaces the old one, which stays while a rol
   ])
   t.notMatch(await deploy('two'), /secret/, 'no other contents, no other secret')
   t.notMatch(await deploy('three'), 'Removing', 'release 1 needs the first one')
-  withoutReleases(served)
+  await ask(served.socket, 'DELETE', '/swarmd/stacks/st/releases')
+  outgrowReleases(served)
   t.match(await deploy('three'), /\nRemoving secret st_s\n$/, 'without releases, only the previous spec counts')
   t.same(secrets().toSorted(compareText), ['st_s.2', 'st_s.3'])
   await deploy('two')
@@ -202,7 +220,7 @@ t.test(
   'without releases, --prune removes the stack’s unused networks, secrets and configs, but no others',
   async (t) => {
     const served = await serve(t)
-    withoutReleases(served)
+    await served.withoutReleases()
     served.write('s.txt', 'x')
     const all = `services: {a: {image: x, networks: [n, m], secrets: [s], configs: [c]}}
 networks: {n: , m: }
@@ -365,7 +383,7 @@ async function deployAndWait(
   flags: readonly string[],
   meanwhile: (service: Service) => void,
 ): Promise<Ran> {
-  withoutReleases(served)
+  await served.withoutReleases()
   const words = ['deploy', '--resolve-image', 'never', ...flags, '-c', '-', 'st']
   const ran = served.stack(words, WEB)
   await new Promise<void>((resolve) => {
@@ -643,7 +661,7 @@ t.test('a deployment that is refused halfway removes what it has created', async
     stderr: /failed to create service st_b/,
   })
   t.same(objectsOf(served), before, 'the leader checks everything before it creates anything')
-  withoutReleases(served)
+  await served.withoutReleases()
   t.match(await overlap(), {
     exitCode: 1,
     stdout: /Removing network st_m\n$/,

@@ -67,6 +67,10 @@ t.test('a service that relies on its host prefers Compose’s node, and the plan
   t.equal(later.services[0]?.Spec.Labels?.[FORMER], 'old')
 })
 
+t.test('a service that gets no former node is told that it may start on any', async (t) => {
+  t.match(moved(bind('/proc'), { Action: 'update' }).said, /may start on any node.*node\.hostname==old/)
+})
+
 t.test('an unchanged job does not run again for one', async (t) => {
   t.same(moved({ Labels: {}, Mode: { ReplicatedJob: {} } }, { Action: 'none' }).labels, {})
 })

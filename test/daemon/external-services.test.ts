@@ -90,19 +90,6 @@ t.test('a route may lead to a node, but not to the ports of the proxy', async (t
   t.match(await run('service update -d --label-add io.swarmctl.http=nas.test:80 nas'), /^1 .*has port 80/)
 })
 
-t.test('an older worker blocks the label, and is named if it joins later', async (t) => {
-  const { run, stack, cluster } = await served(t)
-  await run(`${CREATE} --name early ${outside()} x`)
-  await cluster.addNode('old', { olderLevel: 16, description: { Hostname: 'old' } })
-  t.match(await run('status'), /^0 .*early do not lead to db.example.com on old/s)
-  t.match(await run('service update -d --label-add a=b early'), /^0 /)
-  t.match(await stack(`services: {db: {image: x, ${external()}}}`, 'plan'), /every node.*upgrade swarmd on old/)
-  await cluster.takeDown('old')
-  t.match(await run(`${CREATE} --name db ${outside()} x`), /^1 .*old \(down\).*swarmctl node rm/)
-  await run('node rm old')
-  t.match(await run(`${CREATE} --name db ${outside()} x`), /^0 /)
-})
-
 t.test('a label that an older version has stored blocks nothing', async (t) => {
   for (const value of ['partner', 'true', 'https://example.com/']) {
     const { run, cluster, service } = await served(t)
@@ -147,8 +134,8 @@ t.test('the temporary service of compose run does not get a stored label', async
 t.test('commands claim no outside host if the daemon ignores the label', async (t) => {
   const { api, stack } = await served(t)
   await stack(`services: {db: {image: x, ${external()}}}`, 'deploy')
-  const socket = join(api.folder, 'older.sock')
-  const older = createServer((asked, response) => {
+  const socket = join(api.folder, 'engine.sock')
+  const ignoring = createServer((asked, response) => {
     const { method, url: path, headers } = asked
     const passed = request({ socketPath: api.socket, method, path, headers }, (answer) => {
       const { 'content-length': _, ...kept } = answer.headers
@@ -157,8 +144,8 @@ t.test('commands claim no outside host if the daemon ignores the label', async (
     })
     asked.pipe(passed)
   })
-  await once(older.listen(socket), 'listening')
-  t.teardown(() => void older.close().closeAllConnections())
+  await once(ignoring.listen(socket), 'listening')
+  t.teardown(() => void ignoring.close().closeAllConnections())
   const compose = `compose -f ${join(api.folder, 's.yml')} -p s`
   for (const line of ['service ls', 'stack services s', 'service logs s_db', `${compose} ps`, `${compose} stop`]) {
     const namesHost = async (at: string): Promise<boolean> => {

@@ -10,7 +10,6 @@ import type { UserJson } from '../../src/api/rbac/user-json.ts'
 import type { SwarmSpec } from '../../src/api/spec.ts'
 import { readTar } from '../../src/lib/encoding/read-tar.ts'
 import { newUser, relabelled, userNamed } from '../../src/manager/rbac/users.ts'
-import { removalOf } from '../../src/manager/store/types.ts'
 import { open } from '../support/api-client.ts'
 import { type Client, type RbacApi, rbacApi } from '../support/rbac-api.ts'
 
@@ -42,7 +41,8 @@ function storeAsLabels({ cluster }: RbacApi): void {
     const { serial, root, until, addresses } = certificate!
     return [`io.swarmctl-access.${name}`, `serial=${serial},root=${root},until=${until},address=${addresses[0]}`] as const
   })
-  cluster.apply([relabelled(cluster.store.cluster()!, Object.fromEntries(labels)), ...users.map(removalOf)])
+  const removals = users.map(({ id, meta }) => ({ kind: 'delete', objectKind: 'user', id, expectedVersion: meta.version }) as const)
+  cluster.apply([relabelled(cluster.store.cluster()!, Object.fromEntries(labels)), ...removals])
 }
 
 t.test('a user is created, listed, inspected, changed and removed', async (t) => {

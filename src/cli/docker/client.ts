@@ -12,6 +12,7 @@ import { PROGRAM } from '../line/program.ts'
 import type { Address } from './address.ts'
 import { type ApiRequest, type RequestOptions, readAll } from './daemon-link.ts'
 import { Failover, type WholeAnswer } from './failover.ts'
+import { requireSupportedDaemon, suitsEveryRelease } from './oldest-daemon.ts'
 
 type AnswerHead = Omit<WholeAnswer, 'body'>
 
@@ -24,6 +25,13 @@ export class DaemonError extends CliError {
   constructor(message: string, status: number) {
     super(message, 1)
     this.status = status
+  }
+}
+
+/** A Docker Engine was sent a request below /swarmd/. */
+class NoSwarmdError extends DaemonError {
+  constructor() {
+    super('the daemon is a Docker Engine, and this command needs swarmd: select a manager with -H or --context', 404)
   }
 }
 
@@ -82,15 +90,11 @@ export class ApiClient {
     return this.#greeting
   }
 
-  /**
-   * The error for a daemon that has not confirmed --as. An older swarmd or a Docker Engine would ignore --as and use the admin's own
-   * rights.
-   */
+  /** The error for a daemon that has not confirmed --as. A Docker Engine would ignore --as and use the admin's own rights. */
   #notHonoured(response: WholeAnswer): CliError {
-    if (response.statusCode !== 200) return refused(response, response.body)
-    return new CliError(
-      `the daemon at ${this.#host} does not know --as, so nothing was sent: it is an older swarmd, or a Docker Engine`,
-    )
+    if (response.statusCode !== 200) return refused(response, response.body, '/_ping')
+    requireSupportedDaemon(this.#host, String(response.headers.server))
+    return new CliError(`the daemon at ${this.#host} does not know --as, so nothing was sent: it is no swarmd`)
   }
 
   async #noteOfEngine(): Promise<void> {
@@ -113,14 +117,14 @@ export class ApiClient {
   async answer(method: string, path: string, options: RequestOptions = {}): Promise<WholeAnswer> {
     const answer = await this.#daemons.read(await this.#versioned(method, path, options))
     if (isSuccess(answer)) return answer
-    throw refused(answer, answer.body)
+    throw refused(answer, answer.body, path)
   }
 
   /** The answer's body as a stream. @throws {DaemonError | ConnectionError} */
   async stream(method: string, path: string, options: RequestOptions = {}): Promise<IncomingMessage> {
     const response = (await this.#daemons.send(await this.#versioned(method, path, options))) as IncomingMessage
     if (isSuccess(response)) return response
-    throw refused(response, await readAll(response))
+    throw refused(response, await readAll(response), path)
   }
 
   /**
@@ -130,10 +134,11 @@ export class ApiClient {
   async hijack(method: string, path: string, options: RequestOptions = {}): Promise<Duplex> {
     const answer = await this.#daemons.send({ ...(await this.#versioned(method, path, options)), upgrade: true })
     if (!(answer instanceof IncomingMessage)) return answer
-    throw refused(answer, await readAll(answer))
+    throw refused(answer, await readAll(answer), path)
   }
 
   async #versioned(method: string, path: string, options: RequestOptions): Promise<ApiRequest> {
+    if (!suitsEveryRelease(method, path)) requireSupportedDaemon(this.#host, String((await this.#greet()).server))
     if (changesSwarm(method, path, options.body)) await this.#noteOfEngine()
     return this.#request(method, `/v${await this.version()}${path}`, options)
   }
@@ -152,10 +157,11 @@ function isSuccess({ statusCode = 0 }: AnswerHead): boolean {
  * Creates the error for a refused request. A Docker Engine's message keeps the names of docker's commands, because
  * those commands change the engine's own Swarm.
  */
-function refused(response: AnswerHead, body: string): DaemonError {
+function refused(response: AnswerHead, body: string, path: string): DaemonError {
   const status = response.statusCode ?? 0
   const message = daemonMessage(body.trim(), status, response)
   const isEngines = isDockerEngine(String(response.headers.server))
+  if (isEngines && status === 404 && path.startsWith('/swarmd/')) return new NoSwarmdError()
   return new DaemonError(`Error response from daemon: ${isEngines ? message : ownCommands(message)}`, status)
 }
 
@@ -193,19 +199,11 @@ export async function orUndefined<T>(answer: Promise<T>): Promise<T | undefined>
 }
 
 /**
- * Whether the daemon or its leader is too old for the request, or is a Docker Engine. The error's text is tested, because Docker's API has
- * no error codes that tell an unknown route from a missing object.
+ * Whether the daemon is a Docker Engine, or a swarmd of 0.9.0 that lacks the route. The error's text is tested, because Docker's API has no
+ * error codes that tell an unknown route from a missing object.
  */
 export function isUnknownRoute(error: unknown): boolean {
-  return error instanceof DaemonError && error.message.endsWith('page not found')
-}
-
-/**
- * Like `isUnknownRoute`, for a request that every role may send. The refusal "may not administer" then also means an unknown route, because
- * a daemon gives this answer to non-admins for every request that it does not know.
- */
-export function isUnknownOpenRoute(error: unknown): boolean {
-  return isUnknownRoute(error) || (error instanceof DaemonError && error.message.includes('may not administer'))
+  return error instanceof NoSwarmdError || (error instanceof DaemonError && error.message.endsWith('page not found'))
 }
 
 // A Docker Engine has a Swarm of its own and answers the same requests as swarmd. If the user has selected an engine
@@ -227,7 +225,7 @@ export const isDockerEngine = (server: string): boolean => server.startsWith('Do
 const engineSwarmNote = (host: string): string =>
   `Note: ${host} is a Docker Engine. This command changes the engine's own Swarm, not the cluster of swarmd.`
 
-/** The user's role; undefined for an admin, and for a daemon that has no roles. Messages use it to avoid advice that the role forbids. */
+/** The user's role; undefined for an admin, and on a Docker Engine. Messages use it to avoid advice that the role forbids. */
 export async function restrictedRole(client: ApiClient): Promise<string | undefined> {
   const who = await client.json<WhoamiJson>('GET', '/swarmd/whoami').catch(ignoreDaemonError)
   return who?.Role === 'admin' ? undefined : who?.Role

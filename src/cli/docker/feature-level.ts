@@ -1,14 +1,17 @@
 // Asks which features all managers of the cluster have.
 
+import { OLDEST_LEVEL } from '../../api/feature-levels.ts'
 import type { FeatureLevelJson } from '../../api/responses/feature-level-json.ts'
-import { type ApiClient, isUnknownOpenRoute } from './client.ts'
+import { type ApiClient, DaemonError, isUnknownRoute } from './client.ts'
 
-/** 0 if the daemon is too old to tell, which is so below level 18. */
+/** A swarmd of 0.9.0 does not know the request, and then has OLDEST_LEVEL. */
 export async function featureLevel(client: ApiClient): Promise<number> {
   try {
     return (await client.json<FeatureLevelJson>('GET', '/swarmd/feature-level')).Level
   } catch (error) {
-    if (isUnknownOpenRoute(error)) return 0
+    // A daemon refuses every unknown request in these words unless the user is an admin.
+    const isDenied = error instanceof DaemonError && error.message.includes('may not administer')
+    if (isUnknownRoute(error) || isDenied) return OLDEST_LEVEL
     throw error
   }
 }

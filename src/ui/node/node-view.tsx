@@ -59,13 +59,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
       </Card>
       <Card title="Reservations">
         <WhenLoaded loaded={usage}>
-          {({ Rows: [used] }) =>
-            machine ? (
-              <Reservations node={node} machine={machine} used={used} />
-            ) : (
-              <p class="empty">The leader is too old to tell.</p>
-            )
-          }
+          {({ Rows: [used] }) => machine && <Reservations node={node} machine={machine} used={used} />}
         </WhenLoaded>
       </Card>
       {machine && (
@@ -132,7 +126,7 @@ interface DiskTableProps {
   readonly reason: string | undefined
 }
 
-function DiskTable({ disks, reason = 'its swarmd is too old' }: DiskTableProps): VNode {
+function DiskTable({ disks, reason = 'it reports no disks' }: DiskTableProps): VNode {
   if (disks.length === 0) return <p class="empty">The node does not tell: {reason}.</p>
   return (
     <Table label="disks" columns={['Folder', 'Used', 'Free']}>

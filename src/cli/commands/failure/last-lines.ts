@@ -120,7 +120,7 @@ async function read(context: Context, id: string): Promise<Found> {
   return { task, log: Buffer.concat(chunks).toString().trimEnd(), isLate: signal.aborted }
 }
 
-/** The actions that the user's role allows. A daemon that has no roles answers 404, and allows both actions that matter here. */
+/** The actions that the user's role allows. A Docker Engine answers 404, and allows both actions that matter here. */
 async function ownActions(client: ApiClient, signal: AbortSignal): Promise<WhoamiJson['Actions']> {
   try {
     return (await client.json<WhoamiJson>('GET', '/swarmd/whoami', { signal })).Actions

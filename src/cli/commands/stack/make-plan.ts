@@ -7,6 +7,7 @@ import { ANY_STACK, type StackPlan, type WantedStack } from '../../../api/stacks
 import { displayImage, withDefaultTag } from '../../../api/validation/image-reference.ts'
 import { type CurrentPayload, planStack } from '../../../planner/plan-stack.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { requireSupportedLevel } from '../../docker/oldest-daemon.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf } from '../../line/flags.ts'
 import { plannedFilters, stackConfigs, stackNetworks, stackSecrets } from './stack-objects.ts'
@@ -38,7 +39,9 @@ function otherImages({ Actions }: StackPlan, { Services }: WantedStack): readonl
 
 async function askForPlan(client: ApiClient, stack: string, body: WantedStack): Promise<StackPlan | undefined> {
   const path = stack === ANY_STACK ? '/swarmd/plan' : `/swarmd/stacks/${encodeURIComponent(stack)}/plan`
-  return await orUndefined(client.json<StackPlan>('POST', path, { body }))
+  const plan = await orUndefined(client.json<StackPlan>('POST', path, { body }))
+  if (plan) requireSupportedLevel(plan.FeatureLevel)
+  return plan
 }
 
 async function planHere(client: ApiClient, stack: string, wanted: WantedStack): Promise<StackPlan> {

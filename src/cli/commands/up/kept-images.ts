@@ -143,11 +143,11 @@ async function servedImage(
   return undefined
 }
 
-/** Reads the releases once, when they are first needed. A cluster that keeps none has an empty history. */
+/** Reads the releases once, when they are first needed. */
 export function historyOf(releases: StackReleases): ImageSite['history'] {
   let read: Promise<readonly ReleaseJson[]> | undefined
   const readAll = async (): Promise<readonly ReleaseJson[]> => {
-    const listed = (await releases.areKept()) ? await releases.list() : []
+    const listed = await releases.list()
     const found = await Promise.all(listed.toReversed().map(({ Number: number }) => releases.get(number)))
     return found.filter((release) => release !== undefined)
   }
