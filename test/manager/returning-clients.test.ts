@@ -9,7 +9,7 @@ import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
-import { aCluster, aSecret } from '../support/objects.ts'
+import { aSecret } from '../support/objects.ts'
 
 interface Leader {
   readonly clock: VirtualClock
@@ -31,7 +31,6 @@ function leader(commitMs: number): Leader {
       entries.push(results.length)
       return results
     },
-    cluster: () => aCluster(),
     takeCheckpoint: () => undefined,
     clock,
   })

@@ -23,6 +23,7 @@ import { surveyNode, unboundTasks } from '../../src/manager/volumes/survey/surve
 import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import { LeaderLoops } from './support/leader-loops.ts'
+import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
   DATA,

@@ -17,7 +17,7 @@ export function hasDefaultFirstStart(labels: Labels | undefined): boolean {
   return labels?.[SERVICE.firstStart.label] === DEFAULT_FIRST_START
 }
 
-/** The task with the time that the leader has given it in its label, where every version of the worker reads it. */
+/** The task with the time that the leader has given it in its label, where a worker of 0.9.0 reads it too. */
 export function withGivenFirstStart(task: Task): Task {
   const { givenFirstStartMs, serviceLabels } = task
   if (givenFirstStartMs === undefined) return task

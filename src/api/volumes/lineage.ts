@@ -32,7 +32,7 @@ export interface Lineage {
   readonly name: string
   /**
    * The stamp (`VolumeRecord.stamp`) of the volume that the lineage describes. The lineage is invalid for a volume with another stamp,
-   * because an older swarmd replaces data without updating the lineage.
+   * because 0.2.0 may have replaced the stored data without updating the lineage.
    */
   readonly stamp: string
   /** the slots that wrote most recently, the latest first */
@@ -202,7 +202,7 @@ export function isSpareOf(one: Lineage, other: Lineage): boolean {
 }
 
 /**
- * Whether the copy `older` can be deleted without loss as long as `newer` is kept. Copies without a lineage come from an older swarmd; the
+ * Whether the copy `older` can be deleted without loss as long as `newer` is kept. Copies without a lineage were stored by 0.2.0; the
  * newer copy is then assumed to contain the older one.
  */
 export function covers(newer: Lineage | undefined, older: Lineage | undefined): boolean {

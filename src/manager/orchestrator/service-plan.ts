@@ -226,7 +226,7 @@ export class ServicePlan {
     return this.#startsFirst
   }
 
-  /** When half the time limit of the service's release is over; Infinity without one. Released clients give up at that limit by their own clock. */
+  /** When half the time limit of the service's release is over; Infinity without one. Clients of 0.9.0 give up at that limit by their own clock. */
   get releaseHalfTimeMs(): number {
     const release = this.#view.get('release', this.service.releaseId ?? '')
     return release?.timeoutMs ? parseTime(release.meta.createdAt) + release.timeoutMs / 2 : Infinity

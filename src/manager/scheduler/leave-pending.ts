@@ -7,7 +7,7 @@ import { type Change, updateTo } from '../store/types.ts'
 
 /**
  * Returns the changes for a task that gets no node: they store the reason and release the task's addresses, so that waiting tasks cannot
- * exhaust a network. That is safe with every version of swarmd, because the allocator gives an assigned task the addresses that it lacks.
+ * exhaust a network. That is safe, because the allocator gives an assigned task the addresses that it lacks.
  */
 export function leavePending(task: Task, error: string, nowMs: number, wait: TaskWait): readonly (readonly Change[])[] {
   const changes: Change[] = []

@@ -31,7 +31,7 @@ const MAX_WARNINGS = 20
 export async function allow(context: ControlContext, stack: string, given: Exceptions): Promise<ChangedExceptionsJson> {
   const added = requested(context.view, stack, given)
   await proposeCurrent(context, (view) => {
-    const exceptions = exceptionsIn(view, stack)
+    const { exceptions } = scopeOf(view, stack)
     const next = spelledExceptions(mapExceptions((kind) => [...new Set([...exceptions[kind], ...added[kind]])]))
     const ingress = added.networks.find((name) => view.byName('network', name)?.spec.Ingress)
     if (ingress) throw refusal(`invalid network "${ingress}": services join the ingress network by publishing a port`)
@@ -55,7 +55,7 @@ export async function disallow(
   const removed = requested(context.view, stack, given)
   const before = scopeOf(context.view, stack)
   await proposeCurrent(context, (view) => {
-    const exceptions = exceptionsIn(view, stack)
+    const { exceptions } = scopeOf(view, stack)
     const owned = removed.volumes.flatMap((name) => view.volumesNamed(name)).filter(({ owner }) => owner === stack)
     const held = { ...exceptions, volumes: [...exceptions.volumes, ...owned.map(({ spec }) => spec.Name)] }
     // Refuse unknown exceptions: if a typo were silently ignored, the stack would keep its permission.
@@ -86,11 +86,7 @@ function takenBack(view: StoreView, stack: string, volume: Volume): Change {
   )
 }
 
-function exceptionsIn(view: StoreView, stack: string): Required<Exceptions> {
-  return { volumes: [], ...scopeOf(view, stack).exceptions }
-}
-
-function requested(view: StoreView, stack: string, given: Exceptions): Required<Exceptions> {
+function requested(view: StoreView, stack: string, given: Exceptions): Exceptions {
   const problem = stacksProblem([stack])
   if (problem) throw refusal(problem)
   if (EXCEPTION_KINDS.every((kind) => !given[kind]?.length))
@@ -119,7 +115,7 @@ function requireNoNesting(view: StoreView, stack: string, own: readonly string[]
 function stored(
   { view, clock, objectId }: ControlContext,
   name: string,
-  exceptions: Required<Exceptions>,
+  exceptions: Exceptions,
 ): Transaction {
   const current = view.byName('stack', name)
   const now = formatTime(clock.wallMs())
@@ -150,7 +146,7 @@ function remainingUses(before: Scope, after: Scope): readonly string[] {
 
 // Warnings about likely mistakes in `stack allow`. They are not errors, because an admin may be preparing a stack or a move.
 
-function exceptionWarnings(view: StoreView, stack: string, added: Required<Exceptions>): readonly string[] {
+function exceptionWarnings(view: StoreView, stack: string, added: Exceptions): readonly string[] {
   const isKnown =
     view.list('service').some(({ spec }) => stackIn(spec) === stack) ||
     view.list('user').some(({ rights }) => rights.stacks?.includes(stack))

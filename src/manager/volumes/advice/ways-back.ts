@@ -214,7 +214,7 @@ function lackedBy(view: StoreView, chosen: Volume, wanted: Volume, all: readonly
  */
 export function otherData(view: StoreView, volume: Volume): readonly Volume[] {
   const line = lineageOf(volume)?.line
-  // A record from an older swarmd, or from before the first report, has no lineage. The best guess is then the data that its node set
+  // A record that 0.2.0 has stored, or one from before the first report, has no lineage. The best guess is then the data that its node set
   // aside.
   const mayBeOwn = ({ nodeId, lineage }: Volume): boolean =>
     !volume.lineage && lineage !== undefined && nodeId === volume.nodeId

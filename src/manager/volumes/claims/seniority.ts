@@ -11,7 +11,7 @@ import { slotOf } from '../../tasks/mount-settings.ts'
 import { admits, hasContents, isInService, isLeft, mayHaveContents, usersOf } from '../records/volume-users.ts'
 
 /**
- * Sorts the oldest claim first, and claims without `since` last. Only an older swarmd creates claims without it. They belong to removed
+ * Sorts the oldest claim first, and claims without `since` last. Only claims that an earlier version has stored lack it. They belong to removed
  * slots, because a survey adds `since` to the claims of running tasks.
  */
 export function bySeniority(a: VolumeSlot, b: VolumeSlot): number {

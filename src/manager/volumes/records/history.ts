@@ -51,7 +51,7 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   // - Only slots without a claim have written the data, so it may have replaced the data that was claimed.
   // - The volume or one of its copies is missing, so the data may have moved on to any node.
   // - The branch was never used (state 0), so it may be a leftover of a failed move.
-  // - The volume has no lineage, because an older swarmd does not record where its copies went.
+  // - The volume has no lineage, because 0.2.0 has not stored where its copies went.
   const writers = lineage?.writers ?? []
   const isOfOthers =
     writers.length > 0 && !writers.some(({ slot }) => volume.slots.some((claim) => claim.slot === slot))
