@@ -13,10 +13,7 @@ export interface AssignmentMarks {
    * task that writes to a mount.
    */
   readonly isAwaitedToComplete?: true
-  /**
-   * Where tasks of other services may write while this one stops (manager/tasks/shared-places.ts). With an older leader or worker, those
-   * tasks wait for its end.
-   */
+  /** Where tasks of other services may write while this one stops (manager/tasks/shared-places.ts). */
   readonly sharedPlaces?: readonly string[]
   /** The task is stopping, and its successor starts only after its end. A client that reads nothing then delays the stop only briefly. */
   readonly hasWaitingSuccessor?: true

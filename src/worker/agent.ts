@@ -8,12 +8,10 @@ import { copyName } from '../api/images/copy-name.ts'
 import type { AttachmentRequest, ImageRequest, ManagerMessage } from '../api/messages/dispatcher.ts'
 import type { DataPlaneProblem } from '../api/networks/data-plane.ts'
 import type { ManagerAddress } from '../api/networks/manager-address.ts'
-import { completeRanges } from '../api/networks/node-ranges.ts'
 import { isAttachment, isStoppedAttachment } from '../api/object-facts.ts'
 import type { Network, Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import type { NodeDescription } from '../api/spec.ts'
-import { DEFAULT_DATA_PATH_PORT } from '../api/validation/defaults.ts'
 import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { Log } from '../lib/log.ts'
@@ -186,7 +184,7 @@ export class Agent {
       onHeartbeat: (latencyMs) => this.heartbeats.observe(latencyMs),
     })
     this.#reporter = new DataPlaneReporter((report) => {
-      const current = this.#lifecycle?.managerKnowsDataPlane ? this.#sessions.current : undefined
+      const { current } = this.#sessions
       current?.session.send({ kind: 'data-path', report })
       return current !== undefined
     })
@@ -404,7 +402,7 @@ export class Agent {
       clock,
       log,
     })
-    const receiver: AssignmentReceiver = new AssignmentReceiver({
+    const receiver = new AssignmentReceiver({
       assignments: this.#assignments,
       tasks,
       link,
@@ -413,7 +411,6 @@ export class Agent {
       resumeRecords: this.#resumeRecords,
       contact: this.#contact,
       log,
-      sendsRecords: () => lifecycle.managerKnowsDataPlane,
       onComplete: () => {
         scope.spawn('sweep', () => removeTaskFiles(this.#options, (id) => tasks.taskIds().has(id)))
         this.#options.onAssigned?.()
@@ -561,8 +558,8 @@ export class Agent {
     this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
     this.#proxies?.poke()
     this.#link?.setSettings({
-      dataPathPort: message.dataPathPort ?? DEFAULT_DATA_PATH_PORT,
-      ranges: completeRanges(message.nodeRanges),
+      dataPathPort: message.dataPathPort,
+      ranges: message.nodeRanges,
       resumes: this.#sealed.isOn,
     })
     this.#picker.update(message.managers)

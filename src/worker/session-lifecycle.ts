@@ -1,7 +1,6 @@
 // Begins and ends the worker's sessions: says `hello`, tells each part that sends to the leader when it has a session and when it has lost
 // it, and keeps the leader's copy of the node's description up to date.
 
-import { LEVELS } from '../api/feature-levels.ts'
 import type { Holdings } from '../api/messages/resumption.ts'
 import type { Scope } from '../lib/async/scope.ts'
 import type { Log } from '../lib/log.ts'
@@ -13,7 +12,7 @@ import type { Attachments } from './network/attachments.ts'
 import type { DataPlaneReporter } from './network/data-plane-reporter.ts'
 import type { ManagerPicker } from './session/manager-picker.ts'
 import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts'
-import type { ManagerSession, SessionKeeper } from './session/session-keeper.ts'
+import type { ManagerSession, SessionKeeper, SessionListener } from './session/session-keeper.ts'
 import type { StatusSender } from './session/status-sender.ts'
 import type { PlannedStop } from './shutdown/planned-stop.ts'
 import type { FolderRecords } from './storage/folder-records.ts'
@@ -55,16 +54,10 @@ export class SessionLifecycle {
    * session's `hello` may have been sent before the change.
    */
   #hasUnsentDescription = false
-  #managerKnowsDataPlane = false
 
   constructor(options: SessionLifecycleOptions) {
     this.#options = options
     this.#previousSessionId = options.storedSessionId
-  }
-
-  /** Whether the manager of the last session is new enough to support data planes. */
-  get managerKnowsDataPlane(): boolean {
-    return this.#managerKnowsDataPlane
   }
 
   /**
@@ -103,7 +96,7 @@ export class SessionLifecycle {
     session?.send({ kind: 'describe', description: describer.description ?? {} })
   }
 
-  #hello(holdings: Holdings): ReturnType<SessionOptions['hello']> {
+  #hello(holdings: Holdings): ReturnType<SessionListener['onConnected']> {
     const { node, reporter, describer, assignments } = this.#options
     const { address, dataPathAddress, featureLevel } = node
     const dataPath = reporter.takeForHello()
@@ -126,11 +119,10 @@ export class SessionLifecycle {
   #onWelcome(welcome: Welcome, { session, manager, via }: ManagerSession): void {
     const { tasks, stop, attachments, images, statuses, reporter } = this.#options
     const { picker, writer, folderRecords, resumeRecords, describer } = this.#options
-    tasks.sessionBegan(welcome)
+    tasks.sessionBegan()
     stop.sessionBegan(welcome, session)
-    this.#managerKnowsDataPlane = (welcome.featureLevel ?? 1) >= LEVELS.dataPlane
-    if (this.#managerKnowsDataPlane) attachments.sessionBegan((message) => session.send(message))
-    images.sessionBegan((message) => session.send(message), welcome.featureLevel ?? 1)
+    attachments.sessionBegan((message) => session.send(message))
+    images.sessionBegan((message) => session.send(message))
     this.#previousSessionId = welcome.sessionId
     picker.connected(welcome.nodes, welcome.heartbeatMs)
     picker.update(welcome.managers)

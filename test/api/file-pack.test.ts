@@ -2,7 +2,6 @@ import t from 'tap'
 import type { ContainerSpec } from '../../src/api/spec.ts'
 import { decodePack, encodePack, type PackEntry } from '../../src/api/stacks/file-pack.ts'
 import { packedMounts, packedMountsProblem } from '../../src/api/stacks/project-files.ts'
-import { workerNeed } from '../../src/manager/tasks/worker-needs.ts'
 import { secretsOf } from '../../src/worker/tasks/status-cause.ts'
 import { aTask } from '../support/objects.ts'
 
@@ -57,8 +56,7 @@ t.test('the parts of a mount are put in order, and none may be missing', async (
     t.match(packedMountsProblem(withTargets(...targets)), 'files at /a are not complete')
 })
 
-t.test('project files need a new worker, and are not masked', async (t) => {
+t.test('project files are not masked', async (t) => {
   const task = aTask('t', 's', { spec: { ContainerSpec: withTargets('files:1/1:rw:/a') } })
-  t.equal(workerNeed(task)?.level, 12)
   t.strictSame(secretsOf(task, undefined), [])
 })

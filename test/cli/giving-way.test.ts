@@ -1,10 +1,10 @@
 // A service asks for a port, alias, route or address that another one has given up, although old tasks of that one still have it.
 
 import t, { type Test } from 'tap'
+import { expanded, type RecordRow } from '../../src/api/messages/record-rows.ts'
 import type { DataPlaneRecord, OverlayService } from '../../src/api/networks/data-plane.ts'
 import type { Service } from '../../src/api/objects.ts'
 import { decode } from '../../src/lib/encoding/codec.ts'
-import { inLongForm } from '../../src/manager/dispatcher/assignments-frame.ts'
 import { DataPlaneIndex } from '../../src/manager/dispatcher/data-plane-index.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
 import { PlannedStack } from '../support/planned-stack.ts'
@@ -37,7 +37,8 @@ async function serve(t: Test) {
   /** The services of a network as the nodes are told them. */
   const records = (network: string): readonly OverlayService[] =>
     [...index.join(store.byName('network', network)!.id, node).entries.values()]
-      .map((entry) => decode(Buffer.from(inLongForm(entry), 'latin1')) as DataPlaneRecord)
+      .map((entry) => decode(Buffer.from(entry.item, 'latin1')) as DataPlaneRecord | RecordRow)
+      .map(expanded)
       .flatMap((record) => (record.kind === 'overlay-service' ? record.service : []))
   const behind = (port: number): string =>
     records('ingress')

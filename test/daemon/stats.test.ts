@@ -176,28 +176,22 @@ t.test('history follows a service into its new stack; that of a removed one need
   t.same(await means({ role: 'viewer' }, {}), ['alone 0.01', 'off 0.00', 'shop_db removed 1.50', 'shop_web 0.50'])
 })
 
-t.test('nodes that are old, silent or wrong cost only their own part, and a bounded time', async (t) => {
+t.test('nodes that are silent or wrong cost only their own part, and a bounded time', async (t) => {
   const clock = new VirtualClock()
   let [open, mostOpen] = [0, 0]
   const answer: OpenUsage = async function* (nodeId, _, signal) {
     mostOpen = Math.max(mostOpen, ++open)
     await sleep(clock, nodeId.startsWith('silent') ? HOUR_MS : 1, signal)
     open--
-    if (nodeId === 'unknowing') throw new CodedError('STREAM_UNKNOWN', '')
     if (nodeId === 'wrong') yield encode({ ...EMPTY, tasks: [{ taskId: 't', Cores: 'many' }] })
     if (nodeId === 'empty') yield encode({})
     if (nodeId === 'good') yield encode(EMPTY)
   }
   const silent = Array.from({ length: 200 }, (_, at) => `silent${at}`)
-  const nodes = [
-    aNode('old', { olderLevel: 10 }),
-    ...['unknowing', 'wrong', 'empty', 'good', ...silent].map((id) => aNode(id)),
-  ]
+  const nodes = ['wrong', 'empty', 'good', ...silent].map((id) => aNode(id))
   const plan = { ...usagePlan(store, ADMIN, NOW, 0), asked: nodes }
   const collecting = collectUsage(plan, { open: answer, clock, signal: new AbortController().signal })
   t.match(Object.fromEntries(await clock.wait(collecting, ASKING_MS + NODE_MS)), {
-    old: /too old/,
-    unknowing: /too old/,
     wrong: /malformed/,
     empty: /malformed/,
     good: EMPTY,

@@ -1,20 +1,14 @@
-// What managers do about hooks in tasks and secrets as variables: refusals, replacement of tasks, older workers, and who sees what.
+// What managers do about hooks in tasks and secrets as variables: refusals, replacement of tasks, and who sees what.
 
 import t from 'tap'
-import type { Task } from '../../src/api/objects.ts'
 import type { Labels, TaskSpec } from '../../src/api/spec.ts'
 import { redact } from '../../src/daemon/support/redact.ts'
-import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { startsAtLatestMs } from '../../src/manager/orchestrator/start.ts'
-import { explain, filtersFor } from '../../src/manager/placement/filters.ts'
-import { NodeInfo } from '../../src/manager/placement/node-info.ts'
 import { shownSpec } from '../../src/manager/rbac/hidden-values.ts'
 import { withoutValues } from '../../src/manager/rbac/shown-texts.ts'
-import { requireServiceLabelLevels } from '../../src/manager/specs/required-level.ts'
-import { Store } from '../../src/manager/store/store.ts'
 import { DirtyTasks } from '../../src/manager/tasks/task-dirty.ts'
 import { ask } from '../support/api-client.ts'
-import { aCluster, aNode, aService, aTask, statusOf } from '../support/objects.ts'
+import { aService, aTask } from '../support/objects.ts'
 import { serveSwarm } from '../support/served-api.ts'
 
 const PRE_STOP = 'io.swarmctl.pre-stop'
@@ -35,33 +29,6 @@ t.test('the API refuses a secret that cannot be a variable, and a target that na
   t.match(await create('c', 'x\0', 'env:A'), { message: /secret c cannot be the variable A: it contains a NUL/ })
   t.match(await create('d', 'x'.repeat(140_000), 'env:A'), { message: /131071 bytes at most/ })
   t.match(await create('e', 'x', 'env:A B'), { message: /the target "env:A B" names no variable/ })
-})
-
-t.test('both need managers of level 10', async (t) => {
-  const store = new Store()
-  store.restore(1, [aCluster({ featureLevel: 9 })])
-  for (const spec of [{ Labels: HOOK }, { TaskTemplate: withSecret('env:A') }])
-    t.throws(() => requireServiceLabelLevels(store, spec), /needs feature level 10/)
-})
-
-t.test('an older worker gets no task that it would run wrongly', async (t) => {
-  const cases: readonly (readonly [Partial<Task>, number, string])[] = [
-    [{ serviceLabels: HOOK }, 9, PRE_STOP],
-    [{ serviceLabels: { 'io.swarmctl.pre-start': '[{"per_replica":true}]' } }, 9, 'io.swarmctl.pre-start'],
-    [{ serviceLabels: { 'io.swarmctl.pre-start': '[{}]' } }, 9, ''],
-    [{ spec: withSecret('env:A') }, 9, 'secrets as variables'],
-    [{ serviceLabels: { 'io.swarmctl.docker-socket.role': 'viewer' } }, 8, 'io.swarmctl.docker-socket.role'],
-    [{ serviceLabels: { 'io.swarmctl.docker-socket.role': 'viewer' } }, 9, ''],
-  ]
-  for (const [facts, olderLevel, what] of cases) {
-    const task = aTask('t', 's', { ...facts, nodeId: 'old', status: statusOf('assigned') })
-    const nodes = [aNode('old', { olderLevel }), aNode('new')].map((node) => new NodeInfo(node))
-    t.equal(explain(filtersFor(task), nodes).text, what && `swarmd too old for ${what} on 1 node`)
-    const store = new Store()
-    store.restore(1, [task])
-    const { set } = new AssignmentSet('old', { get: () => undefined }, olderLevel).complete(store)
-    t.equal(JSON.stringify(set).includes('upgrade-swarmd-on-this-node'), what !== '', 'if it was downgraded later')
-  }
 })
 
 t.test('a changed hook replaces the tasks, and a successor waits for pre_stop', async (t) => {

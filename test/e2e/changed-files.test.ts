@@ -4,6 +4,7 @@
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
+import { withChecksum } from '../../src/lib/encoding/checksum.ts'
 import type { Changes } from '../../src/api/volumes/commands.ts'
 import { duplexPair } from '../../src/lib/net/duplex-pair.ts'
 import { SeededRandom, SystemRandom } from '../../src/lib/random.ts'
@@ -24,7 +25,8 @@ const { signal } = new AbortController()
 /** A volume and its copy. */
 class Pair {
   finder = new ChangedFiles()
-  isSenderOld = false
+  /** Stores copies as the versions did that missed renamed folders. */
+  isInexact = false
   /** the files that the last pass has named; undefined: all */
   listed: readonly string[] | undefined
   readonly #root = fs.mkdtempSync(join(DIRECTORY, 'swarmctl-e2e-changed-'))
@@ -68,11 +70,11 @@ class Pair {
           async ({ paths }) => {
             this.listed = paths && Buffer.from(paths).toString().split('\0').slice(0, -1).sort()
             meanwhile()
-            // No file changes in the test with an old sender, so its list is empty.
+            // No file changes in the test of inexact copies, so the list is empty.
             resolve(
-              this.isSenderOld
+              this.isInexact
                 ? { paths: sinceMs > 0 ? Buffer.alloc(0) : undefined, untilMs }
-                : { paths, untilMs, seesRenames: true },
+                : { paths, untilMs },
             )
             await sendTree(directory, join(this.#root, 'rsync.conf'), far, signal)
             far.end()
@@ -87,6 +89,8 @@ class Pair {
     } as const
     await this.#copies.receive(command, { bytes: near, changesSince, onProgress: () => {} }, signal)
     await sent
+    const sinceFile = join(dirname(this.#copies.filesOf('v', 'incoming')), 'since')
+    if (this.isInexact) fs.writeFileSync(sinceFile, withChecksum(`s ${untilMs}  `))
   }
 
   /** The pass during the pause. @returns the contents of the copy and of the volume */
@@ -114,14 +118,14 @@ function contentsOf(folder: string): object {
 }
 
 quickTest('both generations of a copy follow a folder that takes the place of another', async (t) => {
-  for (const isSenderOld of [false, true]) {
+  for (const isInexact of [false, true]) {
     const pair = new Pair(t, ['current/VERSION', 'next/VERSION'])
-    pair.isSenderOld = isSenderOld
+    pair.isInexact = isInexact
     await pair.copy()
     await pair.copy()
     pair.swap('current', 'next')
     t.strictSame(...(await pair.copy()))
-    pair.isSenderOld = false
+    pair.isInexact = false
     t.strictSame(...(await pair.copy()))
   }
 })

@@ -219,8 +219,8 @@ quickTest('an overlay hides its addresses only from its own members', async (t) 
 })
 
 quickTest('a task sees the address of a client that only another overlay has', async (t) => {
-  // a free address and a task of `back`
-  const addresses = ['10.0.2.50', '10.0.2.31', 'fd00:2::50', 'fd00:2::31']
+  // the gateway and a task of `back`
+  const addresses = ['10.0.2.1', '10.0.2.31', 'fd00:2::1', 'fd00:2::31']
   lendToClient(t, addresses)
   for (const localAddress of addresses) {
     for (const node of nodes) {
@@ -236,15 +236,9 @@ quickTest('a task sees the address of a client that only another overlay has', a
   t.equal(await client.ask(two.address, 8080, datagram), 'EMSGSIZE', 'and so does an ICMP error')
 })
 
-quickTest("a client with an address of an overlay's bridge reaches tasks on a node with 0.8.0", async (t) => {
+quickTest("a client with an address of an overlay's bridge reaches its tasks", async (t) => {
   const addresses = ['10.0.1.0', '10.0.1.1', '10.0.1.255', 'fd00:1::', 'fd00:1::1']
   lendToClient(t, addresses)
-  // That version looks at its own addresses before any other route.
-  const localFirst = (verb: 'add' | 'del'): void => {
-    for (const family of ['-4', '-6']) two.dataPlane.exec('ip', family, 'rule', verb, 'priority', '1', 'table', 'local')
-  }
-  localFirst('add')
-  t.teardown(() => localFirst('del'))
   for (const localAddress of addresses) {
     const entry = localAddress.includes(':') ? one.addressV6 : one.address
     const answers = await Promise.all(webs.map(() => client.ask(entry, 8080, { localAddress })))

@@ -1,6 +1,5 @@
 // What the real Caddy does with requests, without a lab. test/e2e/proxy-twin.test.ts compares it with Traefik.
 
-import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -10,7 +9,7 @@ import { HELD_ADDRESS, HELD_PREFIX } from '../../src/api/networks/backend-addres
 import type { Labels } from '../../src/api/spec.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
-import { type Application, echo, type Received, type RecordingTask, TASK_PORT } from '../support/recording-tasks.ts'
+import { type Application, echo, type Received, type RecordingTask } from '../support/recording-tasks.ts'
 import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
@@ -237,7 +236,7 @@ async function tasksOf(visit: (url: string) => Promise<string>, paths: readonly 
   return [...reached]
 }
 
-const [blue] = await times(3, () => tasks.start('blue'))
+await times(3, () => tasks.start('blue'))
 await times(3, () => tasks.start('green'))
 
 quickTest('a client stays on its task of each sticky service of a host', async (t) => {
@@ -246,12 +245,6 @@ quickTest('a client stays on its task of each sticky service of a host', async (
     green: routed('http://a.test/green', { sticky: 'on' }),
   })
   t.equal((await tasksOf(visitor(), ['/', '/green'])).length, 2)
-  const released = `swarmctl_task=${createHmac('sha256', 'blue').update(`${blue?.address}:${TASK_PORT}`).digest('hex')}`
-  t.match(
-    await tasksOf(visitor(new Map([['swarmctl_task', released]])), ['/', '/green']),
-    { length: 2, 0: blue?.name },
-    'also with the cookie of 0.2.0',
-  )
 })
 
 for (const [main, canary] of firstOrRest([

@@ -94,7 +94,7 @@ async function randomRun({ tasks, load }: RealProxy): Promise<readonly string[]>
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!
   const some = <T>(most: number, make: () => T): T[] => Array.from({ length: random.below(most + 1) }, make)
   const path = (segments = SEGMENTS): string => some(3, () => `/${pick(segments)}`).join('')
-  const backend = (): Backend => ({ serviceId: pick(SERVICES), port: TASK_PORT })
+  const backend = (): Backend => ({ serviceId: pick(SERVICES), service: '', port: TASK_PORT })
   const step = (own: string): Step =>
     pick<Step>([
       { kind: 'strip-prefix', prefixes: [own || '/a'] },
@@ -105,6 +105,7 @@ async function randomRun({ tasks, load }: RealProxy): Promise<readonly string[]>
     ])
   const aRoute = (own: string): SiteRoute => ({
     scheme: pick(['http', 'http', 'https']),
+    url: '',
     path: own,
     match: pick(['folder', 'prefix', 'exact']),
     steps: some(pick([0, 2]), () => step(own)),
@@ -116,7 +117,12 @@ async function randomRun({ tasks, load }: RealProxy): Promise<readonly string[]>
   for (let round = 0; round < ROUNDS; round++) {
     const sites = HOSTS.filter(() => random.below(4) > 0).map((host): Site => {
       const routes = some(pick([2, 30]), () => aRoute(path())).sort((a, b) => b.path.length - a.path.length)
-      return { host, routes, certificate: host ? newHostCertificate(WEB_ROOT, host, context) : undefined }
+      return {
+        host,
+        routes,
+        certificate: host ? newHostCertificate(WEB_ROOT, host, context) : undefined,
+        passesChallenges: false,
+      }
     })
     await load(sites)
     for (let count = 0; count < 150; count++) {
@@ -180,7 +186,7 @@ for (const hasTable of firstOrRest([true, false]))
       for (const host of ['other.test', 'x_y.test', 'a.wild.test'])
         t.has(await ask(`https://${host}`), { status: 404 }, host)
       const { routes } = labelSites({ three: route('c.test') }).sites[0]!
-      await load([...sites, { host: '', routes, certificate: undefined }])
+      await load([...sites, { host: '', routes, certificate: undefined, passesChallenges: false }])
       for (const host of others) t.equal(await taskOf(`https://${host}`), 'three.1', host)
       t.equal(await taskOf('https://b.test'), 'two.1')
       t.notOk(readdirSync(TABLE_FOLDER).includes('x'))
@@ -276,12 +282,13 @@ quickTest('with the table', withTable, async (t) => {
       path,
       match: 'folder',
       steps,
-      backend: { serviceId: 'one', port: TASK_PORT },
+      url: '',
+      backend: { serviceId: 'one', service: 'one', port: TASK_PORT },
     })
     const fixed = [to('/admin', [{ kind: 'basic-auth', users: [{ name, bcrypt }] }]), to('')]
     const change = (count: number): Promise<void> => {
       const more = Array.from({ length: count % 9 }, (_, at) => to(`/admin${at}`))
-      return load([{ host: 'a.test', routes: [...more, ...fixed], certificate: undefined }])
+      return load([{ host: 'a.test', routes: [...more, ...fixed], certificate: undefined, passesChallenges: false }])
     }
     await change(0)
     const statuses = new Set<number>()

@@ -44,11 +44,6 @@ for (const hasTable of variants([true, false]))
         thumbprint: 'thumb',
       })
       t.equal(await answerTo('http://shop.test'), 308, 'the cluster orders through DNS')
-      await load(
-        sites.map(({ passesChallenges: _, ...site }) => site),
-        { thumbprint: 'thumb' },
-      )
-      t.equal(await answerTo('http://shop.test'), 'x.thumb', 'an older leader marks no site')
     },
   )
 

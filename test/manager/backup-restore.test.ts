@@ -373,7 +373,7 @@ t.test('no copy of the replaced data is listed again, whichever swarmd has made 
   await c.write([updated(data(r), { copies: [copy] })])
   await r.restore({ Name: 'shop' })
   t.same(data(r).copies, [])
-  for (const details of [undefined, [{ takenAt: copy.takenAt, lineage }]]) {
+  for (const details of [[{ takenAt: '' }], [{ takenAt: copy.takenAt, lineage }]]) {
     const { listed, orphans } = surveyCopies(c.store, 'n2', [{ id, generations: [7], details }])
     t.same([listed.get(id), orphans], [undefined, []])
   }

@@ -1,16 +1,8 @@
 // Two workers with the identity of one node, in the orders that the simulator's scenario does not reach.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
-
-async function leader(featureLevel: number = LEVELS.clones): Promise<Dispatched> {
-  const d = await Dispatched.start(node('n1'))
-  const cluster = d.store.cluster()!
-  await d.write([{ kind: 'update', object: { ...cluster, featureLevel }, expectedVersion: cluster.meta.version }])
-  return d
-}
 
 /** @param runsMs undefined: it answers no call */
 async function arrives(d: Dispatched, address: string, runsMs?: number, runId = address): Promise<FakeWorker> {
@@ -31,7 +23,7 @@ const addresses = (d: Dispatched) => [
 ]
 
 t.test('a machine with a new address follows its silent session within two seconds, and is never down', async (t) => {
-  const d = await leader()
+  const d = await Dispatched.start(node('n1'))
   await arrives(d, 'old')
   await d.clock.advance(4_500)
   const moved = await arrives(d, 'new', 0)
@@ -43,7 +35,7 @@ t.test('a machine with a new address follows its silent session within two secon
 })
 
 t.test('neither the same worker nor one whose predecessor has closed its connection waits', async (t) => {
-  const d = await leader()
+  const d = await Dispatched.start(node('n1'))
   await arrives(d, 'here')
   const again = await arrives(d, 'here')
   t.ok(hasSession(again))
@@ -54,14 +46,14 @@ t.test('neither the same worker nor one whose predecessor has closed its connect
 })
 
 t.test('the first machine takes its session back from a clone that came while it was silent', async (t) => {
-  const d = await leader()
+  const d = await Dispatched.start(node('n1'))
   const clone = await arrives(d, 'clone', 5_000)
   const first = await arrives(d, 'first', 3_600_000)
   t.same([hasSession(first), clone.closed?.code, ...addresses(d)], [true, SESSION_CLOSE.clone, 'first', 'clone'])
 })
 
 t.test('the late hello of a worker that has ended costs its successor nothing', async (t) => {
-  const d = await leader()
+  const d = await Dispatched.start(node('n1'))
   const successor = await arrives(d, 'here', 100)
   await arrives(d, 'here', undefined, 'earlier run')
   await d.clock.advance(2_000)
@@ -69,7 +61,7 @@ t.test('the late hello of a worker that has ended costs its successor nothing', 
 })
 
 t.test('a clone that reaches a new leader first does not get the session', async (t) => {
-  const d = await leader()
+  const d = await Dispatched.start(node('n1'))
   await arrives(d, 'first')
   await d.stopLeading()
   d.lead()
@@ -78,10 +70,4 @@ t.test('a clone that reaches a new leader first does not get the session', async
   const first = await arrives(d, 'first', 3_600_000)
   await d.clock.advance(1_000)
   t.same([hasSession(first), clone.heardOf('welcome'), clone.closed?.code], [true, [], SESSION_CLOSE.clone])
-})
-
-t.test('while a manager is older, the last worker gets the session', async (t) => {
-  const d = await leader(LEVELS.clones - 1)
-  await arrives(d, 'first', 3_600_000)
-  t.same([hasSession(await arrives(d, 'clone', 0)), ...addresses(d)], [true, 'clone', undefined])
 })

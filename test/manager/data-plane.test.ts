@@ -1,7 +1,6 @@
 // The data plane records that nodes get: which, when, and how end points are withdrawn before their tasks stop.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/networks/data-plane.ts'
 import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
 import type { PortConfig, TaskState } from '../../src/api/spec.ts'
@@ -105,7 +104,7 @@ t.test(
     await cluster.write(
       creation(...networks, db, aService('s2'), attached('t1', 'n1', { net: ['10.0.1.3/24'] }), client),
     )
-    let worker = await cluster.session('n1', LEVELS.dataPlane)
+    let worker = await cluster.session('n1')
     const after = async (changes: readonly Change[]) => {
       if (changes.length > 0) await cluster.write([...changes])
       await cluster.clock.advance(1000)
@@ -130,7 +129,7 @@ t.test(
       all,
       'also of a network that the node does not use',
     )
-    worker = await cluster.session('n1', LEVELS.dataPlane)
+    worker = await cluster.session('n1')
     t.same(await after([]), all, 'in a new session')
     const stored = cluster.store.get('service', 's1')!
     const object = { ...stored, spec: { ...spec, Labels: { 'io.swarmctl.http': 'http://db.test:5001' } } }
@@ -153,13 +152,13 @@ t.test('new connections bypass a node that a restore still awaits after ten seco
   const cluster = await Dispatched.start(numbered(1), awaited)
   const tasks = [attached('t1', 'n1', { net: ['10.0.1.3/24'] }), attached('t2', 'n2', { net: ['10.0.1.4/24'] })]
   await cluster.write(creation(overlay('net', '10.0.1.0/24'), aService('s1'), ...tasks))
-  const worker = await cluster.session('n1', LEVELS.dataPlane)
+  const worker = await cluster.session('n1')
   const bypassed = () => [...held(worker).state.endpoints.values()].flatMap((one) => (one.leaving ? one.taskId : []))
   await cluster.clock.advance(9_000)
   t.same(bypassed(), [])
   await cluster.clock.advance(2_000)
   t.same([bypassed(), cluster.state('n2')], [['t2'], 'unknown'])
-  await cluster.session('n2', LEVELS.dataPlane)
+  await cluster.session('n2')
   await cluster.clock.advance(1_000)
   t.same([bypassed(), cluster.state('n2')], [[], 'ready'])
 })
@@ -169,7 +168,7 @@ t.test("records for many nodes are gathered, but a node's own task does not wait
   const nodes = Array.from({ length: 110 }, (_, at) => hub(at + 1))
   const cluster = await Dispatched.start(...nodes)
   const workers: FakeWorker[] = []
-  for (const { id } of nodes) workers.push(await cluster.session(id, LEVELS.dataPlane))
+  for (const { id } of nodes) workers.push(await cluster.session(id))
   const [busy, other] = [workers[0]!, workers[1]!]
   await cluster.clock.advance(1000)
   const before = other.heardOf('assignments').length
@@ -183,7 +182,7 @@ t.test("records for many nodes are gathered, but a node's own task does not wait
   t.equal(other.heardOf('assignments').length - before, 2)
 })
 
-t.test('a port for certain addresses is a separate field, so that an older node does not open it', async (t) => {
+t.test('a port for certain addresses is a separate field', async (t) => {
   const cluster = await Dispatched.start(numbered(1))
   const serviceLabels = {
     'io.swarmctl.publish.8080/tcp': '127.0.0.1,10.1.0.0/16',
@@ -206,18 +205,10 @@ t.test('a port for certain addresses is a separate field, so that an older node 
       portsAt: [{ published: 8080, target: 80, addresses: ['127.0.0.1', '10.1.0.0/16'] }],
     },
   })
-  const given = (level: number) =>
-    new AssignmentSet('n1', { get: () => undefined }, level)
-      .complete(cluster.store)
-      .set.flatMap((one) => (one.kind === 'task' ? (one.task.endpoint?.ports ?? []) : []))
-      .map(({ PublishedPort }) => PublishedPort)
-  t.same(
-    [given(4), given(3)],
-    [
-      [8080, 8081, 53, 54],
-      [8080, 8081, 54],
-    ],
-  )
+  const given = new AssignmentSet('n1', { get: () => undefined })
+    .complete(cluster.store)
+    .set.flatMap((one) => (one.kind === 'task' ? (one.task.endpoint?.ports ?? []) : []))
+  t.same(given, ports)
 })
 
 t.test('a port whose number the cluster chooses opens on the addresses of its target, or not at all', async (t) => {
@@ -237,13 +228,11 @@ t.test('a port whose number the cluster chooses opens on the addresses of its ta
   t.match(deriveRecord(cluster.store, { kind: 'overlay-service', id: 's1/ingress' }), {
     service: { ports: [{ published: 8080 }], portsAt: [{ published: 30_000, addresses: ['127.0.0.1'] }] },
   })
-  const targets = (level: number) =>
-    new AssignmentSet('n1', { get: () => undefined }, level)
-      .complete(cluster.store)
-      .set.flatMap((one) => (one.kind === 'task' ? (one.task.endpoint?.ports ?? []) : []))
-      .map(({ TargetPort }) => TargetPort)
-  t.same(targets(8), [80, 80, 53])
-  t.same(targets(7), [80, 80])
+  const targets = new AssignmentSet('n1', { get: () => undefined })
+    .complete(cluster.store)
+    .set.flatMap((one) => (one.kind === 'task' ? (one.task.endpoint?.ports ?? []) : []))
+    .map(({ TargetPort }) => TargetPort)
+  t.same(targets, [80, 80, 53])
 })
 
 t.test('a node gets all peers, the ingress network, and only the networks of its own tasks', async (t) => {
@@ -293,9 +282,9 @@ t.test('a node gets all peers, the ingress network, and only the networks of its
     ),
   )
   const [one, two, three] = [
-    await cluster.session('n1', LEVELS.dataPlane),
-    await cluster.session('n2', LEVELS.dataPlane),
-    await cluster.session('n3', LEVELS.dataPlane),
+    await cluster.session('n1'),
+    await cluster.session('n2'),
+    await cluster.session('n3'),
   ] as const
   const everybody = [
     'end-point t1/ingress',
@@ -355,9 +344,6 @@ t.test('a node gets all peers, the ingress network, and only the networks of its
     { protocol: 'tcp', published: 8080, target: 80, preferLocal: true },
     { protocol: 'udp', published: 5353, target: 53, preferLocal: false },
   ])
-
-  const older = await cluster.session('n3', 1)
-  t.same(keys(older), [], 'an older worker hears of nothing that it does not know')
 })
 
 t.test('a change reaches the nodes that it concerns, at once, and no others', async (t) => {
@@ -369,11 +355,7 @@ t.test('a change reaches the nodes that it concerns, at once, and no others', as
       attached('t2', 'n2', { front: ['10.0.1.4/24'] }, { status: statusOf('starting') }),
     ),
   )
-  const workers = [
-    await cluster.session('n1', LEVELS.dataPlane),
-    await cluster.session('n2', LEVELS.dataPlane),
-    await cluster.session('n3', LEVELS.dataPlane),
-  ] as const
+  const workers = [await cluster.session('n1'), await cluster.session('n2'), await cluster.session('n3')] as const
   const [one, two, three] = workers
   const counts = () => workers.map((worker) => worker.heardOf('assignments').length)
   const before = counts()
@@ -470,8 +452,7 @@ async function draining() {
       attached('t3', 'n3', { back: ['10.0.2.4/24'] }),
     ),
   )
-  const session = (number: number, awaitsWithdrawals = true) =>
-    cluster.session(`n${number}`, LEVELS.dataPlane, { awaitsWithdrawals })
+  const session = (number: number) => cluster.session(`n${number}`)
   const programmed = async (worker: FakeWorker, back = 0): Promise<void> => {
     const sequence = (worker.heardOf('assignments').at(-1)?.sequence ?? 0) - back
     worker.say({ kind: 'programmed', sequence })
@@ -586,28 +567,10 @@ t.test(
   },
 )
 
-t.test('an older worker, which waits for only a second, gets the stop request late', async (t) => {
-  const { cluster, session, programmed, stop } = await draining()
-  const [one, two, three] = [await session(1, false), await session(2, false), await session(3)]
-  const wanted = () =>
-    one
-      .heardOf('assignments')
-      .flatMap(({ set }) => set)
-      .findLast((each) => each.kind === 'task' && each.task.id === 't1')
-  await stop('t1')
-  await programmed(one)
-  await programmed(three)
-  await cluster.clock.advance(5_000)
-  t.match(wanted(), { task: { desiredState: 'running' } })
-  await programmed(two)
-  t.match(wanted(), { task: { desiredState: 'shutdown' } })
-  t.same(withdrawnAt(one), ['t1'])
-})
-
 t.test('a peer record contains the manager’s control port, which may differ', async (t) => {
   const manager = numbered(1, { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: 1 } })
   const cluster = await Dispatched.start(manager, numbered(2))
-  const one = await cluster.session('n2', LEVELS.dataPlane)
+  const one = await cluster.session('n2')
   const { peers } = held(one).state
   t.equal(peers.get('n1')?.controlPort, 3377)
   t.equal(peers.get('n2')?.controlPort, undefined)
@@ -622,8 +585,8 @@ t.test('a task on a node that is down gets no new connections', async (t) => {
       attached('t2', 'n2', { front: ['10.0.1.4/24'] }),
     ),
   )
-  const one = await cluster.session('n1', LEVELS.dataPlane)
-  const two = await cluster.session('n2', LEVELS.dataPlane)
+  const one = await cluster.session('n1')
+  const two = await cluster.session('n2')
   const serving = () => held(one).state.endpoints.get('t2/front')?.serving
   t.equal(serving(), true)
   two.silence()
@@ -652,8 +615,8 @@ t.test('the record of a silent task says whether it may still serve, and whether
       task('global', 'n2', 6, { slot: 0, serviceId: 's2', ...unknown }),
     ),
   )
-  const one = await cluster.session('n1', LEVELS.dataPlane)
-  const two = await cluster.session('n2', LEVELS.dataPlane)
+  const one = await cluster.session('n1')
+  const two = await cluster.session('n2')
   const marks = async (...changes: readonly Change[]) => {
     if (changes.length > 0) await cluster.write(changes)
     await cluster.clock.advance(100)
@@ -677,31 +640,10 @@ t.test('the record of a silent task says whether it may still serve, and whether
   t.same(await marks(...serving), ['unknown replaced', 'replaced', 'replaced', 'unknown replaced'])
 })
 
-t.test('an older worker gets no message that it does not know', async (t) => {
-  const cluster = await Dispatched.start(numbered(1), numbered(2))
-  await cluster.write(
-    creation(
-      overlay('front', '10.0.1.0/24'),
-      attached('t1', 'n1', { front: ['10.0.1.3/24'] }),
-      attached('t2', 'n2', { front: ['10.0.1.4/24'] }),
-    ),
-  )
-  const old = await cluster.session('n1')
-  const two = await cluster.session('n2', LEVELS.dataPlane)
-  await desire(cluster, 't1', 'shutdown')
-  await cluster.clock.advance(10)
-  two.say({ kind: 'programmed', sequence: two.heardOf('assignments').at(-1)?.sequence ?? 0 })
-  await cluster.clock.advance(10)
-  t.same([...new Set(old.heard.map(({ kind }) => kind))].sort(), ['assignments', 'cluster', 'welcome'])
-  old.hangUp()
-  const again = await cluster.session('n1')
-  t.same([...new Set(again.heard.map(({ kind }) => kind))].sort(), ['assignments', 'cluster', 'welcome'])
-})
-
 t.test('a removed network takes the end points of its stopping tasks with it', async (t) => {
   const cluster = await Dispatched.start(numbered(1))
   await cluster.write(creation(overlay('front', '10.0.1.0/24'), attached('t1', 'n1', { front: ['10.0.1.3/24'] })))
-  const worker = await cluster.session('n1', LEVELS.dataPlane)
+  const worker = await cluster.session('n1')
   t.same(keys(worker), ['end-point t1/front', 'overlay-network front', 'peer n1'])
   await cluster.write([{ kind: 'remove', objectKind: 'network', id: 'front' }])
   await cluster.clock.advance(10)
@@ -710,7 +652,7 @@ t.test('a removed network takes the end points of its stopping tasks with it', a
 
 t.test('a new ingress network reaches all nodes', async (t) => {
   const cluster = await Dispatched.start(numbered(1))
-  const worker = await cluster.session('n1', LEVELS.dataPlane)
+  const worker = await cluster.session('n1')
   t.same(keys(worker), ['peer n1'])
   await cluster.write(creation(overlay('ingress', '100.64.0.0/11', { Ingress: true })))
   await cluster.clock.advance(10)
@@ -763,7 +705,7 @@ t.test('many services × 10 tasks × 100 nodes: a change costs only the nodes th
   )
   const startedMs = performance.now()
   const workers: FakeWorker[] = []
-  for (let number = 1; number <= 100; number++) workers.push(await cluster.session(`n${number}`, LEVELS.dataPlane))
+  for (let number = 1; number <= 100; number++) workers.push(await cluster.session(`n${number}`))
   t.comment(`100 nodes were told all that concerns them in ${Math.round(performance.now() - startedMs)} ms`)
   t.equal(held(workers[0]!).state.endpoints.size, services)
   t.equal(held(workers[0]!).state.services.size, services / 10)

@@ -16,7 +16,6 @@ import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { slotOf } from '../../src/manager/tasks/mount-settings.ts'
 import { withPresentRole } from '../../src/manager/tasks/service-role.ts'
 import { isSoleServer } from '../../src/manager/tasks/sole-server.ts'
-import { workerNeed } from '../../src/manager/tasks/worker-needs.ts'
 import { blockers, constrain, database, FOLDER, finds, startDatabase } from './support/database-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import { places } from './support/volume-cluster.ts'
@@ -47,7 +46,6 @@ t.test('the label decides, and leaves no doubt', async (t) => {
   })
   const reported = () => ({ mount: FOLDER, path: '' })
   t.equal(databaseRole({ Image: 'postgres', Mounts: [FOLDER] }, { [LABEL]: 'none' }, { reported }), undefined)
-  t.match(workerNeed({ spec: {}, serviceLabels: DECLARED }), { level: 16, what: LABEL })
 })
 
 t.test('a directory on no writable mount is refused', async (t) => {

@@ -1,7 +1,6 @@
 // The dispatcher as workers see it: the messages that they get, which of their reports count, and when they are down.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
@@ -35,6 +34,7 @@ t.test(
     ])
     const worker = await cluster.session('n1')
     t.match(worker.heard[0], { kind: 'welcome', heartbeatMs: 5000, silenceMs: 5000 })
+    t.has(worker.heard[0], { tellsWithdrawals: true, takesDepartures: true, takesStandbys: true }, 'as 0.9.0 needs it')
     const [complete] = worker.heardOf('assignments')
     t.match(complete, { complete: true, more: false, sequence: 1 })
     t.same(
@@ -259,14 +259,7 @@ t.test('a connection without a hello closes when the leadership ends', async (t)
   const cluster = await Dispatched.start(node('n1'))
   const early = await cluster.dial('n1')
   await cluster.stopLeading()
-  early.say({
-    kind: 'hello',
-    description: {},
-    address: '',
-    dataPathAddress: '',
-    previousSessionId: '',
-    featureLevel: 1,
-  })
+  early.say(cluster.hello('n1'))
   await cluster.clock.advance(10)
   t.same(early.heard, [])
   t.equal(early.closed?.code, SESSION_CLOSE.leadershipLost)
@@ -332,7 +325,7 @@ t.test('a change of the managers or of a node’s record reaches its worker', as
 t.test('an invalid message, or one before hello, ends only its session', async (t) => {
   const cluster = await Dispatched.start(node('n1'))
   const rude = await cluster.dial('n1')
-  rude.say({ kind: 'heartbeat', sequence: 1 })
+  rude.say({ kind: 'heartbeat', sequence: 1, wallMs: 0 })
   await cluster.clock.advance(10)
   t.equal(rude.closed?.code, SESSION_CLOSE.malformed)
   const mute = await cluster.dial('n1')
@@ -440,7 +433,7 @@ t.test(
         }),
       },
     ])
-    const worker = await cluster.session('n1', LEVELS.driverSecrets)
+    const worker = await cluster.session('n1')
     t.same(
       worker.heardOf('assignments')[0]?.set.map(({ kind }) => kind),
       ['task'],
@@ -486,7 +479,7 @@ t.test(
     await cluster.stopLeading()
     cluster.lead()
     await cluster.clock.advance(10)
-    const again = await cluster.session('n1', LEVELS.driverSecrets)
+    const again = await cluster.session('n1')
     t.equal(asked.length, 3, 'another leader knows nothing, and asks for those that wait')
     t.equal(asked[2]?.TaskID, 't2')
     answer('third')
@@ -511,7 +504,7 @@ t.test(
       { kind: 'create', object: driven('s') },
       { kind: 'create', object: aService('s1') },
     ])
-    const worker = await cluster.session('n1', LEVELS.driverSecrets)
+    const worker = await cluster.session('n1')
     const statusAfter = async (id: string, ms: number) => {
       attempts = 0
       await cluster.write([{ kind: 'create', object: assigned(id, 'n1', { spec: needs('s') }) }])
@@ -540,22 +533,6 @@ t.test(
     t.equal(attempts, before, 'for a task that is gone nobody is asked')
   },
 )
-
-t.test('a worker without support for secret drivers gets the plain secret and refuses the task', async (t) => {
-  const cluster = await Dispatched.start(node('n1'))
-  cluster.driver = () => Promise.reject(new Error('the driver was called'))
-  await cluster.write([
-    { kind: 'create', object: driven('s') },
-    { kind: 'create', object: aService('s1') },
-    { kind: 'create', object: assigned('t1', 'n1', { spec: needs('s') }) },
-  ])
-  const worker = await cluster.session('n1', LEVELS.driverSecrets - 1)
-  t.match(worker.heardOf('assignments')[0]?.set, [
-    { secret: { id: 's', spec: { Driver: { Name: 'vault' } } } },
-    { task: { id: 't1' } },
-  ])
-  t.equal(cluster.store.get('task', 't1')?.status.state, 'assigned', 'nobody has asked')
-})
 
 t.test('a caller that is aborted when its turn comes lets the next one pass', async (t) => {
   const semaphore = new Semaphore(1)
@@ -593,7 +570,7 @@ t.test('a driver gets at most sixteen requests at once, and other drivers’ tas
   const create = (id: string, secret: string) =>
     ({ kind: 'create', object: assigned(id, 'n1', { spec: needs(secret) }) }) as const
   await cluster.write(ids('t', 40).map((id) => create(id, 's')))
-  const worker = await cluster.session('n1', LEVELS.driverSecrets)
+  const worker = await cluster.session('n1')
   t.equal(waiting.length, 16)
   await cluster.write([create('z', 'q'), { kind: 'remove', objectKind: 'task', id: 't039' }])
   await cluster.clock.advance(10)
@@ -634,7 +611,7 @@ t.test('workers learn the images of the kept releases while the clean-up is on',
   const cluster = await Dispatched.start(node('n1'))
   const configure = (Labels: Record<string, string>) => {
     const stored = cluster.store.cluster()!
-    const object = { ...stored, featureLevel: LEVELS.releases, spec: { ...stored.spec, Labels } }
+    const object = { ...stored, spec: { ...stored.spec, Labels } }
     return cluster.write([{ kind: 'update', object, expectedVersion: stored.meta.version }])
   }
   const release = (number: number, Labels = {}) => {

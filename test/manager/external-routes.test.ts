@@ -37,7 +37,7 @@ async function start(...objects: readonly (Service | Task)[]) {
   }
   const spec = { Labels: { [`${HTTP}.traefik-labels`]: 'on' } }
   await write(updateTo({ ...store.cluster()!, featureLevel: 17, spec }))
-  const worker = await world.session('n1', 17)
+  const worker = await world.session('n1')
   const proxy = [aService(PROXY_SERVICE, { httpRole: 'proxy' }), running(PROXY_SERVICE, { httpRole: 'proxy' })]
   await write(...[...proxy, ...objects].map((object) => ({ kind: 'create', object }) as const))
   const site = (): Site =>

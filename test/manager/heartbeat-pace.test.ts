@@ -41,7 +41,7 @@ t.test('the answer to a heartbeat names the next one, which may be 4 s late', as
   const worker = await cluster.session('n1')
   worker.silence()
   await cluster.clock.advance(2_100 - (cluster.clock.nowMs() % 2_000))
-  worker.say({ kind: 'heartbeat', sequence: 1, takesPace: true })
+  worker.say({ kind: 'heartbeat', sequence: 1, wallMs: cluster.clock.wallMs() })
   await cluster.clock.advance(100)
   worker.say({ kind: 'programmed', sequence: 1 })
   await cluster.clock.advance(5_790)

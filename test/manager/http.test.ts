@@ -145,10 +145,8 @@ t.test('a clash is refused with the other service, and one between two requests 
   t.equal(listRoutes(store, 0).filter(({ Problems }) => /has the same route/.test(Problems.join())).length, 1)
 })
 
-t.test('below feature level 5 there are no routes', async (t) => {
+t.test("Traefik's labels become routes when the setting is turned on", async (t) => {
   const { create, set, store } = await start(t)
-  await set({ [`${HTTP}.traefik-labels`]: 'on' }, 4)
-  await t.rejects(create('a', { [HTTP]: 'a.test' }), /needs feature level 5/)
   await create('a', { 'traefik.http.routers.a.rule': 'Host(`a.test`)', 'traefik.http.routers.a.tls': 'true' })
   t.same([store.count('service'), store.count('certificate')], [1, 0])
   await set({ [`${HTTP}.traefik-labels`]: 'on' })
@@ -191,7 +189,7 @@ t.test('a new proxy gets the default that every leader keeps, and an upgrade rep
 
 t.test('keys reach only nodes with a proxy, and a change carries only its host', async (t) => {
   const { world, create, set } = await start(t)
-  const [proxy, other, old] = [await world.session('n1', 5), await world.session('n2', 5), await world.session('n3', 4)]
+  const [proxy, other] = [await world.session('n1'), await world.session('n2')]
   await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
   await create('a', { [HTTP]: 'a.test' })
   await create('b', { [HTTP]: 'b.test' })
@@ -202,15 +200,13 @@ t.test('keys reach only nodes with a proxy, and a change carries only its host',
   )
   t.equal(JSON.stringify(proxy.heard).match(/BEGIN PRIVATE KEY/g)?.length, 2, 'neither the root nor the account')
   t.comment(`a new route takes ${encode(proxy.heardOf('sites').at(-1)).length} bytes`)
-  t.notMatch(JSON.stringify([other.heard, old.heard]), 'PRIVATE KEY')
+  t.notMatch(JSON.stringify(other.heard), 'PRIVATE KEY')
 })
 
-t.test('a server of its own needs feature level 8, and makes the proxies answer challenges', async (t) => {
-  const { world, create, set, secret, done, context } = await start(t)
-  const proxy = await world.session('n1', 5)
+t.test('a server of its own makes the proxies answer challenges', async (t) => {
+  const { world, create, secret, done, context } = await start(t)
+  const proxy = await world.session('n1')
   const own = { [HTTP]: 'a.test', [`${HTTP}.acme`]: 'https://acme.test/dir' }
-  await t.rejects(create('a', own), /needs feature level 8/)
-  await set({}, 8)
   await t.rejects(create('a', { ...own, [`${HTTP}.acme`]: 'http://acme.test' }), /invalid server/)
   await t.rejects(create('a', { [HTTP]: 'a.test', [`${HTTP}.acme.eab`]: 'eab' }), /must name the server/)
   await t.rejects(create('a', { ...own, [`${HTTP}.acme.eab`]: 'eab' }), /secret not found: eab/)
@@ -233,16 +229,16 @@ t.test('route renew makes the cluster sign anew, and refuses what it cannot rene
   await t.rejects(renewCertificate(context(), 'a.test'), /nothing would answer the challenge/)
 })
 
-t.test('behind a front, an older worker closes the routes that allow addresses', async (t) => {
+t.test('behind a front, a proxy gets the trusted addresses', async (t) => {
   const { world, create, set } = await start(t)
-  const workers = [await world.session('n1', 8), await world.session('n2', 7)]
-  const steps = () => workers.map((one) => one.heardOf('sites').at(-1)?.set[0]?.routes[0]?.steps[0]?.kind)
+  const worker = await world.session('n1')
+  const step = () => worker.heardOf('sites').at(-1)?.set[0]?.routes[0]?.steps[0]?.kind
   await set({}, 8)
   await create('a', { [HTTP]: 'a.test', [`${HTTP}.allow`]: '10.0.0.0/8' })
-  t.same(steps(), ['allow', 'allow'])
+  t.equal(step(), 'allow')
   await set({ [`${HTTP}.trusted-proxies`]: '10.0.0.1' }, 8)
-  t.same(steps(), ['allow', 'unavailable'])
-  t.same(workers[0]?.heardOf('sites').at(-1)?.settings?.trustedProxies, ['10.0.0.1/32'])
+  t.equal(step(), 'allow')
+  t.same(worker.heardOf('sites').at(-1)?.settings.trustedProxies, ['10.0.0.1/32'])
   for (const [name, value] of [
     ['trusted-proxies', '10.0.0.1,0.0.0.0/0'],
     ['trusted-proxies', ''],

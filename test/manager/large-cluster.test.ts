@@ -20,7 +20,7 @@ async function started(): Promise<{ readonly cluster: Dispatched; readonly worke
 
 async function sessions(cluster: Dispatched, ids: readonly string[], hello = {}): Promise<readonly FakeWorker[]> {
   const workers: FakeWorker[] = []
-  for (const id of ids) workers.push(await cluster.session(id, 1, hello))
+  for (const id of ids) workers.push(await cluster.session(id, hello))
   return workers
 }
 
@@ -61,7 +61,7 @@ t.test(
       const kinds: string[] = []
       const connection = cluster.direct(nodeId, ({ kind }) => kinds.push(kind))
       connection.say({ ...cluster.hello(nodeId), ...RESUMING, mayWait })
-      connection.say({ kind: 'heartbeat', sequence: 1 })
+      connection.say({ kind: 'heartbeat', sequence: 1, wallMs: cluster.clock.wallMs() })
       cluster.dispatcher.requestStream(nodeId, 'stream', { kind: 'tunnel' }, { nodeId: 'm', address: 'm:2377' })
       await cluster.clock.advance(10)
       return kinds
@@ -76,10 +76,10 @@ t.test('a quiet heartbeat gets no answer, and keeps the pause that the last answ
   const worker = workers[0]!
   worker.silence()
   await cluster.clock.advance(100)
-  worker.say({ kind: 'heartbeat', sequence: 1_000, takesPace: true })
+  worker.say({ kind: 'heartbeat', sequence: 1_000, wallMs: cluster.clock.wallMs() })
   for (let sequence = 1_001; sequence <= 1_003; sequence++) {
     await cluster.clock.advance(2_000)
-    worker.say({ kind: 'heartbeat', sequence, takesPace: true, quiet: true })
+    worker.say({ kind: 'heartbeat', sequence, wallMs: cluster.clock.wallMs(), quiet: true })
   }
   await cluster.clock.advance(5_800)
   t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_000 })
@@ -152,7 +152,7 @@ t.test('a cluster of 100 nodes spares none', async (t) => {
 t.test('the first worker after an election gets the pace of the whole cluster', async (t) => {
   const cluster = await Dispatched.start(...Array.from({ length: 600 }, (_, at) => node(`n${at}`, { status: READY })))
   const worker = await cluster.session('n0')
-  worker.say({ kind: 'heartbeat', sequence: 1_000, takesPace: true })
+  worker.say({ kind: 'heartbeat', sequence: 1_000, wallMs: cluster.clock.wallMs() })
   await cluster.clock.advance(100)
   t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_500 })
 })

@@ -1,7 +1,6 @@
 // Which images the leader tells nodes to fetch ahead of an update, and which of them other nodes may send.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { copyName } from '../../src/api/images/copy-name.ts'
 import { nextImageOn } from '../../src/api/images/next-image.ts'
 import { encodeLogin } from '../../src/api/images/registry-login.ts'
@@ -59,13 +58,9 @@ function sendersTo(world: Dispatched, taskId: string, more = {}): readonly strin
 
 t.test('nodes with outdated tasks fetch the new image while the update runs, without a write', async (t) => {
   const world = await Dispatched.start(...NODES)
-  const [outdated, updated] = [
-    await world.session('w1', LEVELS.safeUpdates),
-    await world.session('w2', LEVELS.safeUpdates),
-  ]
-  const old = await world.session('w3', LEVELS.safeUpdates - 1)
+  const [outdated, updated] = [await world.session('w1'), await world.session('w2')]
   await create(world, service('web', NEW), running('a', 'web', 'w1'), running('b', 'web', 'w1'))
-  await create(world, running('c', 'web', 'w2', NEW), running('d', 'web', 'w3'))
+  await create(world, running('c', 'web', 'w2', NEW))
   t.same(commandsOf(outdated), [])
   const { index } = world.store
   await setUpdate(world, 'updating')
@@ -83,8 +78,8 @@ t.test('nodes with outdated tasks fetch the new image while the update runs, wit
   await setUpdate(world, 'paused')
   await setUpdate(world, 'rollback_started')
   t.same(commandsOf(outdated), [[command], [], [command]])
-  t.same([commandsOf(updated), commandsOf(old)], [[], []])
-  const again = await world.session('w1', LEVELS.safeUpdates)
+  t.same(commandsOf(updated), [])
+  const again = await world.session('w1')
   await setUpdate(world, 'rollback_completed')
   t.same(commandsOf(again), [[command], []], 'a new session gets the orders again')
   await world.stopLeading()
@@ -92,7 +87,7 @@ t.test('nodes with outdated tasks fetch the new image while the update runs, wit
 
 t.test('a node learns for which replicas of a project it must judge the VOLUMEs of the new image', async (t) => {
   const world = await Dispatched.start(...NODES)
-  const worker = await world.session('w1', LEVELS.safeUpdates)
+  const worker = await world.session('w1')
   const container = { Image: NEW, Mounts: [imageVolumeMount('shop', 'shop_web', '/data')] }
   const Labels = { [STACK_LABEL]: 'shop', 'io.swarmctl.image-volumes': 'keep', 'io.swarmctl.first-start': '10m' }
   await create(
@@ -118,17 +113,16 @@ t.test('a node learns for which replicas of a project it must judge the VOLUMEs 
 
 t.test('the result is asked for only while a successor cannot be prepared', async (t) => {
   const world = await Dispatched.start(...NODES)
-  const worker = await world.session('w1', LEVELS.safeUpdates)
-  await world.session('w3', LEVELS.safeUpdates - 1)
+  const worker = await world.session('w1')
   await create(world, service('web', NEW), running('a', 'web', 'w1'))
-  await create(world, running('same', 'web', 'w1', NEW), running('onOld', 'web', 'w3'))
+  await create(world, running('same', 'web', 'w1', NEW), running('onAbsent', 'web', 'w3'))
   await setUpdate(world, 'updating')
   const { specVersion } = world.store.get('service', 'web')!
   const stateOf = (id: string) => {
     const task = world.store.get('task', id)!
     return nextImageOn(task, world.store.get('service', 'web')!, world.store.get('node', task.nodeId))
   }
-  t.same(['a', 'same', 'onOld'].map(stateOf), ['fetching', 'unknown', 'unknown'])
+  t.same(['a', 'same', 'onAbsent'].map(stateOf), ['fetching', 'unknown', 'unknown'])
   await create(world, aTask('next', 'web', { desiredState: 'ready', origin: { kind: 'update', predecessorId: 'a' } }))
   const states = []
   for (const [at, nextImage] of [

@@ -13,7 +13,6 @@ import {
   nodeRangesOf,
 } from '../../src/api/networks/node-ranges.ts'
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
-import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { formatCidr } from '../../src/lib/ip/cidr.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
@@ -111,16 +110,13 @@ t.test('a cluster moves only to a free subnet, and only when all nodes can', asy
   )
 })
 
-t.test('networks avoid the node subnet, and an older node cannot encrypt in it', async (t) => {
+t.test('networks avoid the node subnet', async (t) => {
   const store = storeWith(subnet('10.0.0.0/16'), NEW)
   t.match(allocateNetwork(store, 'x', {}), { allocated: { subnets: [{ subnet: '10.1.0.0/24' }] } })
   t.match(allocateNetwork(store, 'x', { IPAMOptions: { Configs: [{ Subnet: '10.0.4.0/24' }] } }), {
     code: 'SUBNET_OVERLAP',
   })
-  const reported = (report: DataPlaneReport) => withDataPath(store, aNode('n2'), report).dataPath
-  t.same(reported(NEW)?.encryptionKeys, ['k'])
-  t.same(reported(OLD)?.encryptionKeys, [])
-  t.match(reported(OLD)?.encryptionProblem, NODE_SUBNET_LABEL)
+  t.same(withDataPath(store, aNode('n2'), NEW).dataPath?.encryptionKeys, ['k'])
 })
 
 t.test('a tailnet is one problem for each range, however many peers it has', async (t) => {
@@ -151,16 +147,14 @@ t.test('the reserved ranges avoid routes, except those for their whole space', a
   )
 })
 
-t.test('a reserved range has one size and one space, and needs level 8', async (t) => {
+t.test('a reserved range has one size and one space', async (t) => {
   const refused = {
     [LINK_SUBNET_LABEL]: ['169.254.9.0/25', '169.254.9.1/24', '169.254.169.0/24', '169.254.0.0/24', '10.0.0.0/24', ''],
     [BACKEND_SUBNET_LABEL]: ['255.0.0.0/8', '240.0.0.0/7', '241.0.0.0/16', '10.0.0.0/8', 'f000::/8'],
     [IPV6_PREFIX_LABEL]: ['fd12::/64', '2001:db8::/48', 'fc00::/48', 'fd12:0:0:1::/48', 'fd12::'],
   }
-  for (const [label, values] of Object.entries(refused)) {
+  for (const [label, values] of Object.entries(refused))
     for (const value of values) t.match(clusterSettingProblem({ [label]: value }), /must be a \/\d+ of /, value)
-    t.equal(levelFor('cluster', label, '')?.level, 8)
-  }
   const good = {
     [LINK_SUBNET_LABEL]: '169.254.9.0/24',
     [BACKEND_SUBNET_LABEL]: '254.0.0.0/8',
@@ -173,7 +167,7 @@ t.test('a reserved range has one size and one space, and needs level 8', async (
   })
 })
 
-t.test('only the IPv6 prefix waits for older nodes, and networks stay out of it', async (t) => {
+t.test('a reserved range can move, and networks stay out of the IPv6 prefix', async (t) => {
   const before: DataPlaneReport = { ...OLD, routes: ['169.254.8.0/30'] }
   const move =
     (label: string, to: string, report = before) =>
@@ -183,13 +177,10 @@ t.test('only the IPv6 prefix waits for older nodes, and networks stay out of it'
   t.doesNotThrow(move(BACKEND_SUBNET_LABEL, '250.0.0.0/8'))
   t.doesNotThrow(move(IPV6_PREFIX_LABEL, 'fd12::/48', NEW))
   t.throws(move(LINK_SUBNET_LABEL, '169.254.8.0/24'), { message: /the route 169\.254\.8\.0\/30 of node / })
-  t.throws(move(IPV6_PREFIX_LABEL, 'fd12::/48'), { message: /ipv6-prefix: upgrade swarmd on node/ })
   const store = storeWith({ [IPV6_PREFIX_LABEL]: 'fd12::/48' }, NEW)
   t.throws(move(IPV6_PREFIX_LABEL, formatCidr(uniqueLocalPool(store)!), NEW), { message: /the pool from which/ })
   const allocate = (Subnet: string) => allocateNetwork(store, 'x', { IPAMOptions: { Configs: [{ Subnet }] } })
   t.match(allocate('fd12:0:0:1::/64'), { code: 'SUBNET_OVERLAP', message: /with fd12::\/48/ })
   t.match(allocate('240.0.0.0/24'), { kind: 'allocated' })
-  const codes = (report: DataPlaneReport) =>
-    withDataPath(store, aNode('n2'), report).dataPath?.problems.map(({ code }) => code)
-  t.same([codes(before), codes(NEW)], [['OLD_IPV6_PREFIX'], []])
+  t.same(withDataPath(store, aNode('n2'), NEW).dataPath?.problems, [])
 })

@@ -2,13 +2,14 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
+import type { ManagerMessage } from '../../src/api/messages/dispatcher.ts'
 import { expanded } from '../../src/api/messages/record-rows.ts'
 import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
 import type { Network, Node, Task } from '../../src/api/objects.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { RecordPacer } from '../../src/manager/dispatcher/record-pacer.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
@@ -41,7 +42,7 @@ async function large() {
     cluster,
     write,
     create,
-    session: (nodeId: string) => cluster.session(nodeId, LEVELS.dataPlane, { awaitsWithdrawals: true }),
+    session: (nodeId: string) => cluster.session(nodeId),
     run: (id: string, nodeId: string, networkId: string) => {
       const attachments = [{ networkId, addresses: [`10.9.0.${++address}/16`], aliases: [] }]
       return create(aTask(id, 's1', { nodeId, status: statusOf('running'), attachments }))
@@ -107,7 +108,6 @@ t.test('a hub knows all nodes, and all know it', async (t) => {
     'a manager': { role: 'manager' },
     'the smallest MTU': reporting({ mtu: 1400 }),
     'another port': reporting({ port: 4799 }),
-    'an older data plane': reporting({ takesSparsePeers: false }),
   }
   for (const [reason, over] of Object.entries(reasons)) {
     await update('n3', over)
@@ -176,16 +176,17 @@ t.test('connections bypass a spared node, and a withdrawal waits for it', async 
   t.equal(isLeaving(), undefined)
 })
 
-t.test('a worker that takes rows gets the same records as an older one', async (t) => {
+t.test('peers and end points travel as rows, which expand to their records', async (t) => {
   const { cluster, session, run, update } = await large()
-  await update('n1', { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: 1 } })
+  await update('n1', { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: OWN_FEATURE_LEVEL } })
   await update('n3', { awayUntil: '2030-01-01T00:00:00.000000000Z' })
   await run('web', 'n3', 'ingress')
   await session('n2')
-  const older = await session('n2')
-  const newer = await cluster.session('n2', LEVELS.dataPlane, { takesRows: true })
-  const [long = [], short = []] = [older, newer].map((worker) => worker.heardOf('assignments')[0]?.set)
-  t.strictSame(short.map(expanded), long)
+  const heard: ManagerMessage[] = []
+  cluster.direct('n2', (message) => heard.push(message)).say(cluster.hello('n2'))
+  await cluster.clock.advance(20)
+  const short = heard.find((message) => message.kind === 'assignments')?.set ?? []
+  const long = short.map(expanded)
   t.equal(short.filter(Array.isArray).length, 4)
   for (const id of ['n1', 'web/ingress']) {
     const record = deriveRecord(cluster.store, { kind: id === 'n1' ? 'peer' : 'end-point', id })

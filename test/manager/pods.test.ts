@@ -73,14 +73,6 @@ t.test('a restarted owner goes to the data of its joiner', async (t) => {
   t.same([await places(cluster, VPN), cluster.tasks(VPN).length], [home, 2])
 })
 
-t.test('a pod avoids workers that are too old for its joiner', async (t) => {
-  const cluster = await start(t)
-  for (const id of ['n1', 'n2']) await cluster.changeNode(id, () => ({ olderLevel: 11 }))
-  await cluster.create(VPN, spec(IN_STACK))
-  await cluster.create(APP, spec(JOINS))
-  t.equal(await places(cluster, APP), 'n3')
-})
-
 t.test("a joiner reaches neither another stack's task nor, unasked, the host's network", async (t) => {
   const cluster = await start(t)
   await cluster.create(VPN, spec(IN_STACK, { Networks: [{ Target: 'host' }] }))

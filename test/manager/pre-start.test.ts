@@ -274,13 +274,6 @@ t.test('neither a drain nor a node’s new label stops a step, and no update rep
   )
 })
 
-t.test('an old worker gets no step, because it would expand the templates for the job', async (t) => {
-  const shop = await ReleasedStack.start(t)
-  for (const id of ['n1', 'n2', 'n3']) await shop.cluster.changeNode(id, () => ({ olderLevel: 9 }))
-  await shop.submit(web('ok'))
-  t.match(await reasonOf(shop, 'web'), /swarmd too old for pre_start on 3 nodes/)
-})
-
 t.test('a request without a release warns that the steps do not run', async (t) => {
   const shop = await ReleasedStack.start(t)
   const { id, warnings } = await shop.request((context) => createService(context, web('ok')[0]!, ''))

@@ -171,7 +171,7 @@ t.test('a restarted worker gets everything, because it kept secrets only in memo
   t.equal(cluster.dispatcher.starts.all, 2)
 })
 
-t.test('a worker shows only digests of whole updates, and none after an older leader', async (t) => {
+t.test('a worker shows only digests of whole updates', async (t) => {
   const set = new AssignmentSet()
   const message = { kind: 'assignments', complete: true, more: false, sequence: 1, set: [], removed: [] } as const
   set.apply({ ...message, summary: { digests: [[OBJECTS, 7]], kept: [] } })
@@ -179,21 +179,13 @@ t.test('a worker shows only digests of whole updates, and none after an older le
   set.beginSession()
   t.strictSame([set.digests(), set.objects()], [[[OBJECTS, 7]], []])
   t.equal(set.apply({ ...message, summary: { digests: [], kept: [PEERS] } }), 'gap', 'it cannot keep what it lacks')
-  set.apply(message)
+  set.apply({ ...message, summary: { digests: [], kept: [] } })
   t.strictSame(set.digests(), [])
 })
 
-t.test('an older worker gets no digests, and malformed ones are refused', async (t) => {
+t.test('malformed digests are refused', async (t) => {
   const cluster = await Dispatched.start(node('n1'))
-  t.equal((await cluster.session('n1')).heardOf('assignments')[0]?.summary, undefined)
-  const hello = {
-    kind: 'hello',
-    description: {},
-    address: '',
-    dataPathAddress: '',
-    previousSessionId: '',
-    featureLevel: 1,
-  }
+  const hello = cluster.hello('n1')
   const parse = (digests: unknown) => () =>
     parseWorkerMessage(encode([1, { ...hello, holdings: { digests, statuses: 1 } }]))
   t.doesNotThrow(parse([['red', 1]]))

@@ -1,4 +1,4 @@
-// Which server forward auth asks, what an older worker gets, and what the API says about labels that miss their aim.
+// Which server forward auth asks, what Caddy 2.6 gets, and what the API says about labels that miss their aim.
 
 import t from 'tap'
 import { olderSite } from '../../src/api/http/older-site.ts'
@@ -7,7 +7,6 @@ import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { whyRoutes } from '../../src/manager/control/routes/routes.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
-import { requireServiceLabelLevels } from '../../src/manager/specs/required-level.ts'
 import { routeWarnings, withRoutesChecked } from '../../src/manager/specs/route-checks.ts'
 import { routed } from '../e2e/support/label-cases.ts'
 import { ANN } from '../support/htpasswd.ts'
@@ -96,19 +95,7 @@ t.test('an auth server stays a back end through its updates, and why says when i
   t.match(whyRoutes(store, app, 0).join(), 'answers 503, because forward auth fails: no task of auth')
 })
 
-t.test('new options wait for feature level 8', async (t) => {
-  const app = service('app', routed('app', { 'forwardauth.address': 'https://sso.example' }))
-  const store = await storeOf([app], 7)
-  t.match(whyRoutes(store, app, 0).join(), 'https://app.test answers 503 until swarmd is upgraded on every manager')
-  for (const option of ['forward-auth', 'basic-auth.user-header', 'request-header.X-A', 'hsts', 'cors', 'tls-verify'])
-    t.throws(
-      () => requireServiceLabelLevels(store, { Labels: { [`${HTTP}.${option}`]: 'a' } }),
-      /needs feature level 8/,
-    )
-  t.doesNotThrow(() => requireServiceLabelLevels(store, { Labels: { [`${HTTP}.basic-auth`]: 'a' } }))
-})
-
-t.test('an older worker keeps the routes that it could serve, and closes those that it cannot guard', async (t) => {
+t.test('Caddy 2.6 keeps the routes that it could serve, and closes those that it cannot guard', async (t) => {
   const older = (labels: Labels) =>
     labelSites({ a: labels })
       .sites.filter(({ host }) => host === 'a.test')

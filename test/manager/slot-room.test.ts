@@ -104,13 +104,6 @@ t.test('a task that is being replaced does not count for the spread', (t) => {
   t.end()
 })
 
-t.test('beside older managers, whose stores would refuse it, no room is shared', (t) => {
-  const b = new SchedulingBench(['n1'], 11)
-  b.run('old', 'db', cpus(3))
-  t.equal(b.add('next', 'db', { ...cpus(3), ...READY }), '')
-  t.end()
-})
-
 t.test('the store refuses a neighbour the room that only a successor still has', (t) => {
   for (const [need, code] of [
     [cpus(3), 'RESOURCES_CONFLICT'],

@@ -6,11 +6,9 @@ import { isBeforeTurn } from '../../src/api/convergence/slot-task.ts'
 import type { ServiceSpec, UpdateConfig } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { serviceWarnings } from '../../src/manager/control/services/service-warnings.ts'
-import { withoutEarlyRunning } from '../../src/manager/dispatcher/older-early-check.ts'
 import { getsTraffic } from '../../src/manager/tasks/serving.ts'
 import { isLive } from '../../src/manager/tasks/slots.ts'
 import { quickOrFull } from '../support/soak.ts'
-import { makeTask } from '../worker/task-factory.ts'
 import { imageOf, nanos, replicatedSpec, SmallCluster, withImage } from './support/small-cluster.ts'
 
 const MONITOR_MS = 1_000
@@ -779,21 +777,6 @@ t.test('a drain takes replicas with early traffic one at a time', async (t) => {
   await cluster.clock.advance(30_000)
   t.equal(left(), 0)
   await cluster.stop()
-})
-
-t.test('a worker of 0.6.0 proves nothing by its early check, unless the task would wait for long', async (t) => {
-  const stateWith = (Interval: number, error: string, isUnconfirmed: boolean): string => {
-    const task = makeTask({ id: 'a', spec: { ContainerSpec: { Healthcheck: { Interval } } } })
-    const stored = { ...task, status: { ...task.status, state: 'starting', isUnconfirmed: true } } as const
-    return withoutEarlyRunning(stored, {
-      ...task.status,
-      state: 'running',
-      error,
-      ...(isUnconfirmed && { isUnconfirmed }),
-    }).state
-  }
-  t.same([stateWith(0, '', true), stateWith(0, 'unhealthy', false)], ['starting', 'starting'])
-  t.same([stateWith(0, '', false), stateWith(3600e9, '', true)], ['running', 'running'])
 })
 
 t.test('a new task that does not run by the progress deadline fails the update, with its failure action', async (t) => {

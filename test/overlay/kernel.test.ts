@@ -68,13 +68,9 @@ t.test("an overlay's route to the outside comes before its address, and goes aft
   t.same(order(plan(none, one, 'x').removing, ...removing), removing)
 })
 
-t.test('0.8.0 can delete each routing rule that it sees, and keeps the one for local addresses', async (t) => {
+t.test('a routing rule leads to the local addresses', async (t) => {
   const rules = lines(desired([gateway, overlay, peerRecord(1), peerRecord(2)]).entries).filter((line) =>
     line.includes('rule add'),
-  )
-  t.same(
-    rules.filter((line) => line.includes('fwmark') && !/ lookup (main|\d+)/.test(line)),
-    [],
   )
   t.ok(rules.includes('-4 rule add pref 9998 lookup local'))
 })

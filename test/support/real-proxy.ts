@@ -10,7 +10,7 @@ import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { Test } from 'tap'
 import { findServer } from '../../lab/image-sources.ts'
-import { proxySettings } from '../../src/api/http/proxy-settings.ts'
+import { DEFAULT_PROXY_SETTINGS, proxySettings } from '../../src/api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE, type Site, type SitesMessage } from '../../src/api/http/site.ts'
 import type { ProxyReport } from '../../src/api/spec.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -137,7 +137,16 @@ export async function realProxy(
 
   const load: RealProxy['load'] = async (set, more) => {
     const { keeper, signal } = worker
-    keeper.accept({ kind: 'sites', complete: true, more: false, set, removed: [], thumbprint: '', ...more })
+    keeper.accept({
+      kind: 'sites',
+      complete: true,
+      more: false,
+      set,
+      removed: [],
+      thumbprint: '',
+      settings: DEFAULT_PROXY_SETTINGS,
+      ...more,
+    })
     await keeper.configured(TASK, signal)
     if (keeper.report?.Problem.startsWith('could not')) throw new Error(keeper.report.Problem)
   }

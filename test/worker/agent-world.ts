@@ -3,6 +3,7 @@
 import type { Task } from '../../src/api/objects.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent, type AgentOptions, type ClusterMessage } from '../../src/worker/agent.ts'
 import { type Behaviour, SimulatedEngine } from '../sim/machine/simulated-engine.ts'
 import { SimulatedExecutor } from '../sim/machine/simulated-executor.ts'
@@ -39,7 +40,7 @@ export function world(options: { readonly seed?: number; readonly behaviour?: (t
       managers: managers.map(({ address }) => address),
       address: '',
       dataPathAddress: '',
-      featureLevel: 1,
+      featureLevel: OWN_FEATURE_LEVEL,
       describe: (description) => ({ ...description, Engine: { Labels: { ...labels } } }),
       onClusterChange: (message) => clusterChanges.push(message),
       ...more,

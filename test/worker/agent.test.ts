@@ -6,6 +6,7 @@ import type { Task } from '../../src/api/objects.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { timedOut } from '../../src/lib/net/tls.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { StatusOutbox } from '../../src/worker/session/status-outbox.ts'
 import { statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
@@ -22,7 +23,12 @@ t.test(
     m1.assigned = [assigned(makeTask({ id: 'a' })), assigned(makeTask({ id: 'b' }))]
     const { stop, agent } = startAgent([m1])
     await until(() => m1.state('a') === 'running' && m1.state('b') === 'running', 'both tasks running')
-    t.match(m1.heard[0], { kind: 'hello', description: { Hostname: 'host1' }, featureLevel: 1, previousSessionId: '' })
+    t.match(m1.heard[0], {
+      kind: 'hello',
+      description: { Hostname: 'host1' },
+      featureLevel: OWN_FEATURE_LEVEL,
+      previousSessionId: '',
+    })
     t.match(m1.heardOf('applied'), [{ sequence: 1 }])
     t.match(agent.connectedTo, { nodeId: 'm1' })
     const batches = m1.heardOf('status').length
@@ -498,20 +504,23 @@ t.test('a description that changes while the session begins is reported', async 
   }
 })
 
+t.test('a worker asks a 0.9.0 leader for withdrawals, rows and a pace', async (t) => {
+  const { manager, startAgent, until } = world()
+  const m1 = manager('m1')
+  const { stop } = startAgent([m1])
+  await until(() => m1.heardOf('heartbeat').length > 0, 'a heartbeat')
+  t.has(m1.heardOf('hello')[0], { awaitsWithdrawals: true, takesRows: true })
+  t.has(m1.heardOf('heartbeat')[0], { takesPace: true })
+  await stop()
+})
+
 t.test('changes of the cluster reach the daemon, and the managers are stored on disk', async (t) => {
   const { manager, startAgent, until, clusterChanges, storage, clock } = world()
   const m1 = manager('m1')
   const { stop } = startAgent([m1])
   await until(() => m1.sessions === 1, 'a session')
   const managers = [m1.address, { nodeId: 'm9', address: 'm9:2377' }]
-  m1.send({
-    kind: 'cluster',
-    managers,
-    role: 'manager',
-    availability: 'drain',
-    nodeLabels: { a: 'b' },
-    rootDigest: 'd',
-  })
+  m1.tellCluster({ managers, role: 'manager', availability: 'drain', nodeLabels: { a: 'b' }, rootDigest: 'd' })
   await until(() => clusterChanges.length === 1, 'the news')
   t.match(clusterChanges[0], { role: 'manager', availability: 'drain' })
   await clock.advance(10)

@@ -47,7 +47,7 @@ t.test('with the clean-up on, workers hear the images of all services, also of t
   const cluster = world.store.cluster()!
   const object = { ...cluster, spec: { ...cluster.spec, Labels: { 'io.swarmctl.clean-up': '1h' } } }
   await world.write([{ kind: 'update', object, expectedVersion: cluster.meta.version }])
-  const worker = await world.session('n1', 10)
+  const worker = await world.session('n1')
   const spec = (Image: string) => ({
     Name: 'web',
     Labels: { 'io.swarmctl.pre-start': '[{"image":"tools:1","command":["true"]}]' },
@@ -62,7 +62,7 @@ t.test('with the clean-up on, workers hear the images of all services, also of t
 
 t.test('workers hear which built images the services need, although the clean-up is off', async (t) => {
   const world = await Dispatched.start(node('n1'))
-  const worker = await world.session('n1', 10)
+  const worker = await world.session('n1')
   const heard = async (): Promise<unknown> => {
     await world.clock.advance(100)
     return worker.heardOf('cluster').at(-1)?.keptImages

@@ -8,6 +8,7 @@ import type { AssignedTask } from '../../src/api/worker-task.ts'
 import { errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent, type AgentOptions } from '../../src/worker/agent.ts'
 import { SimulatedDataPlane } from '../sim/machine/simulated-data-plane.ts'
 import { type Behaviour, SimulatedEngine } from '../sim/machine/simulated-engine.ts'
@@ -42,7 +43,7 @@ function world(options: { readonly behaviour?: (task: Task) => Behaviour } = {})
       managers: managers.map(({ address }) => address),
       address: '',
       dataPathAddress: '',
-      featureLevel: 2,
+      featureLevel: OWN_FEATURE_LEVEL,
       describe: (description) => description,
       onClusterChange: () => {},
       ...over,
@@ -132,41 +133,28 @@ t.test('records go to the data plane, but not to tasks or the worker’s disk', 
   )
 })
 
-t.test(
-  'the data plane keeps its records while no manager connects, or only an older one without such records',
-  async (t) => {
-    const { manager, startAgent, until, dataPlane, clock, network } = world()
-    const m1 = manager('m1')
-    m1.assigned = [peer('node1', 1), endpoint('far')]
-    const first = startAgent([m1])
-    await until(() => dataPlane.state.endpoints.size === 1, 'the record')
-    await first.stop()
-    network.killProcess('m1')
-    const second = startAgent([m1])
-    await clock.advance(60_000)
-    t.equal(dataPlane.state.endpoints.size, 1, 'a restart without managers')
-    const again = manager('m1')
-    again.assigned = [peer('node1', 1), endpoint('far')]
-    const changes = dataPlane.changes.length
-    await until(() => again.heardOf('programmed').length === 1, 'a manager that is back')
-    t.equal(dataPlane.changes.length, changes + 1)
-    t.ok(dataPlane.changes.at(-1)?.complete, 'the first change of a run is complete')
-    again.complete()
-    await until(() => again.heardOf('programmed').length === 2, 'the answer to the same once more')
-    t.equal(dataPlane.changes.length, changes + 1, 'what is known is not sent again')
-    network.killProcess('m1')
-    const old = manager('m2')
-    old.featureLevel = 1
-    again.managers = old.managers
-    await second.stop()
-    const third = startAgent([old])
-    await until(() => old.sessions > 0, 'a session with an older manager')
-    await clock.advance(5_000)
-    t.equal(dataPlane.state.endpoints.size, 1)
-    t.same(old.heardOf('data-path'), [], 'and it hears of nothing that it does not know')
-    await third.stop()
-  },
-)
+t.test('the data plane keeps its records while no manager connects', async (t) => {
+  const { manager, startAgent, until, dataPlane, clock, network } = world()
+  const m1 = manager('m1')
+  m1.assigned = [peer('node1', 1), endpoint('far')]
+  const first = startAgent([m1])
+  await until(() => dataPlane.state.endpoints.size === 1, 'the record')
+  await first.stop()
+  network.killProcess('m1')
+  const second = startAgent([m1])
+  await clock.advance(60_000)
+  t.equal(dataPlane.state.endpoints.size, 1, 'a restart without managers')
+  const again = manager('m1')
+  again.assigned = [peer('node1', 1), endpoint('far')]
+  const changes = dataPlane.changes.length
+  await until(() => again.heardOf('programmed').length === 1, 'a manager that is back')
+  t.equal(dataPlane.changes.length, changes + 1)
+  t.ok(dataPlane.changes.at(-1)?.complete, 'the first change of a run is complete')
+  again.complete()
+  await until(() => again.heardOf('programmed').length === 2, 'the answer to the same once more')
+  t.equal(dataPlane.changes.length, changes + 1, 'what is known is not sent again')
+  await second.stop()
+})
 
 t.test('quiet messages get no answer until a later message asks for one', async (t) => {
   const { manager, startAgent, until, dataPlane, clock } = world()
@@ -215,8 +203,7 @@ t.test('a worker that resumes its tasks marks them in the saved records, until a
     m1.assigned = [peer('node1', 1), endpoint('far'), ...own('a', '10.0.1.3'), ...own('b', '10.0.1.4')]
     const first = startAgent([m1], { sealedFiles })
     await until(() => m1.state('a') === 'running' && m1.state('b') === 'running', 'the tasks')
-    const node = { role: 'worker', availability: 'active', nodeLabels: {}, rootDigest: '' } as const
-    m1.send({ kind: 'cluster', managers: m1.managers, ...node, dataPathPort: 7789, ...(resumes && { resumes }) })
+    m1.tellCluster({ dataPathPort: 7789, ...(resumes && { resumes }) })
     await until(() => dataPlane.state.self?.dataPathPort === 7789, 'the settings')
     const { self } = dataPlane.state
     t.equal(self?.resumes, resumes || undefined)
@@ -367,32 +354,26 @@ t.test(
 )
 
 t.test('a stopping task waits for the message that it is withdrawn as long as there are managers', async (t) => {
-  for (const [tellsWithdrawals, maxMs] of [
-    [true, 90_000],
-    [false, 1_000],
-  ] as const) {
-    const { manager, startAgent, until, engine, clock } = world()
-    const m1 = manager('m1')
-    m1.tellsWithdrawals = tellsWithdrawals
-    const signals = stopSignals(engine, clock)
-    m1.assigned = [peer('node1', 1), attached({ id: 'a' })]
-    const { stop } = startAgent([m1])
-    await until(() => m1.state('a') === 'running', 'the task')
-    const startMs = clock.nowMs()
-    m1.assign([attached({ id: 'a', desiredState: 'shutdown' })])
-    await clock.advance(maxMs - 100)
-    t.notOk(signals.has('a'))
-    await until(() => m1.state('a') === 'shutdown', 'its end')
-    const tookMs = (signals.get('a') ?? 0) - startMs
-    t.ok(tookMs >= maxMs && tookMs < maxMs + 100, `${tookMs} ms with ${tellsWithdrawals ? 'a' : 'an older'} manager`)
-    await stop()
-  }
+  const maxMs = 90_000
+  const { manager, startAgent, until, engine, clock } = world()
+  const m1 = manager('m1')
+  const signals = stopSignals(engine, clock)
+  m1.assigned = [peer('node1', 1), attached({ id: 'a' })]
+  const { stop } = startAgent([m1])
+  await until(() => m1.state('a') === 'running', 'the task')
+  const startMs = clock.nowMs()
+  m1.assign([attached({ id: 'a', desiredState: 'shutdown' })])
+  await clock.advance(maxMs - 100)
+  t.notOk(signals.has('a'))
+  await until(() => m1.state('a') === 'shutdown', 'its end')
+  const tookMs = (signals.get('a') ?? 0) - startMs
+  t.ok(tookMs >= maxMs && tookMs < maxMs + 100, `${tookMs} ms`)
+  await stop()
 })
 
-t.test('a drain continues while the managers change, also to an older one', async (t) => {
+t.test('a drain continues while the managers change', async (t) => {
   const { manager, startAgent, until, engine, clock } = world()
   const [m1, m2] = [manager('m1'), manager('m2')]
-  m1.tellsWithdrawals = true
   m2.mode = { kind: 'redirects', leader: m1.address }
   const signals = stopSignals(engine, clock)
   m1.assigned = [peer('node1', 1), attached({ id: 'a' }), attached({ id: 'b' }, '10.0.1.4')]
@@ -403,7 +384,6 @@ t.test('a drain continues while the managers change, also to an older one', asyn
     attached({ id: 'b', desiredState: 'shutdown' }, '10.0.1.4'),
   ])
   await clock.advance(5_000)
-  m2.tellsWithdrawals = true
   m2.assigned = m1.assigned
   m2.mode = { kind: 'leads' }
   m1.mode = { kind: 'redirects', leader: m2.address }
@@ -414,15 +394,6 @@ t.test('a drain continues while the managers change, also to an older one', asyn
   m2.send({ kind: 'withdrawn', taskIds: ['a'] })
   await until(() => m2.state('a') === 'shutdown', 'the end of a')
   t.notOk(signals.has('b'))
-  m1.tellsWithdrawals = false
-  m1.assigned = m2.assigned
-  m1.mode = { kind: 'leads' }
-  m2.mode = { kind: 'redirects', leader: m1.address }
-  m2.close(4001)
-  await until(() => m1.sessions === 2, 'the older manager')
-  const startMs = clock.nowMs()
-  await until(() => m1.state('b') === 'shutdown', 'the end of b')
-  t.ok(clock.nowMs() - startMs < 1_000, 'an older manager may never say it')
   await stop()
 })
 

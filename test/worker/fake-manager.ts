@@ -10,10 +10,15 @@ import {
   type WorkerMessage,
 } from '../../src/api/messages/dispatcher.ts'
 import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
+import { DEFAULT_NODE_RANGES } from '../../src/api/networks/node-ranges.ts'
 import type { TaskStatus } from '../../src/api/objects.ts'
+import { cleanUpOf, keptLogSettings, taskSocketOf } from '../../src/api/settings/cluster-settings.ts'
+import { DEFAULT_DATA_PATH_PORT } from '../../src/api/validation/defaults.ts'
 import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { type CloseInfo, type Connection, RELAY_PATH } from '../../src/lib/net/connection.ts'
 import { Standbys } from '../../src/manager/standbys.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
+import type { ClusterMessage } from '../../src/worker/agent.ts'
 import type { SimulatedNetwork } from '../sim/world/network.ts'
 
 type Mode = { readonly kind: 'leads' } | { readonly kind: 'redirects'; readonly leader: ManagerAddress | undefined }
@@ -26,7 +31,6 @@ export class FakeManager {
   sessions = 0
   /** of all kinds, since the start */
   connections = 0
-  takesStandbys = false
   pace: Partial<HeartbeatPace> = {}
   readonly standbys = new Standbys({
     view: { tasksOfNode: () => [] },
@@ -41,9 +45,6 @@ export class FakeManager {
   periodMs = 5_000
   answersHeartbeats = true
   parts = 1
-  featureLevel = 2
-  /** older managers do not send `withdrawn` */
-  tellsWithdrawals = false
   managers: readonly ManagerAddress[]
   /** the content of a complete set */
   assigned: readonly Assigned[] = []
@@ -97,6 +98,25 @@ export class FakeManager {
 
   send(message: ManagerMessage): void {
     this.#session?.send(encode([DISPATCHER_PROTOCOL_VERSION, message]))
+  }
+
+  /** Sends the message `cluster`, with the default settings. */
+  tellCluster(over: Partial<ClusterMessage>): void {
+    this.send({
+      kind: 'cluster',
+      managers: this.managers,
+      role: 'worker',
+      availability: 'active',
+      nodeLabels: {},
+      rootDigest: '',
+      taskSocket: taskSocketOf(undefined),
+      cleanUp: cleanUpOf(undefined),
+      keptImages: [],
+      keptLogs: keptLogSettings(undefined),
+      dataPathPort: DEFAULT_DATA_PATH_PORT,
+      nodeRanges: DEFAULT_NODE_RANGES,
+      ...over,
+    })
   }
 
   sendRaw(value: unknown): void {
@@ -156,9 +176,8 @@ export class FakeManager {
           heartbeatMs: this.periodMs,
           silenceMs: this.periodMs,
           managers,
-          featureLevel: this.featureLevel,
-          takesStandbys: this.takesStandbys,
-          ...(this.tellsWithdrawals && { tellsWithdrawals: true }),
+          featureLevel: OWN_FEATURE_LEVEL,
+          nodes: 1,
         })
         this.complete()
         return

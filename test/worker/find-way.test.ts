@@ -9,7 +9,6 @@ async function started(count: number, seed = 1) {
   const leader = managers[0]!
   for (const manager of managers) {
     manager.managers = managers.map(({ address }) => address)
-    manager.takesStandbys = true
     manager.pace = { nextMs: 2_000 }
     if (manager !== leader) manager.mode = { kind: 'redirects', leader: leader.address }
   }

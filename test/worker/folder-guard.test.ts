@@ -23,7 +23,6 @@ const SIDECAR = task('side', WRITER, { slot: 2 })
 async function node(db = DB) {
   const { clock, engine, storage, startAgent, until, ...rest } = world()
   const manager = rest.manager('m1')
-  manager.featureLevel = 17
   const disk = { digest: 'tuesday' as string | undefined, takesMs: 100, reads: 0 }
   const digestFolder = async (_path: string, signal: AbortSignal): Promise<string | undefined> => {
     const { digest } = disk

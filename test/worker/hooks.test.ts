@@ -6,6 +6,7 @@ import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import { HookOutput } from '../../src/worker/docker/hook-exec.ts'
 import { SimulatedEngine } from '../sim/machine/simulated-engine.ts'
@@ -46,7 +47,7 @@ function world(first: Task) {
       managers: [manager.address],
       address: '',
       dataPathAddress: '',
-      featureLevel: 10,
+      featureLevel: OWN_FEATURE_LEVEL,
       describe: (description) => description,
       onClusterChange: () => {},
     }).run({ signal: abort.signal })

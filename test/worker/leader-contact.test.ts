@@ -4,6 +4,7 @@ import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import { SimulatedDataPlane } from '../sim/machine/simulated-data-plane.ts'
 import { type Behaviour, SimulatedEngine } from '../sim/machine/simulated-engine.ts'
@@ -26,7 +27,6 @@ async function world(task = fenced(), behaviour: Behaviour = {}) {
   const engine = new SimulatedEngine({ clock, description: {}, behaviour: ({ id }) => (id === 'db' ? behaviour : {}) })
   const storage = new MemoryWorkerStorage()
   const manager = new FakeManager(network, 'm1')
-  manager.tellsWithdrawals = true
   manager.assigned = [task, makeTask({ id: 'web' })].map((task) => ({ kind: 'task', task }))
   const signalled: string[] = []
   engine.onStopSignal = (taskId) => signalled.push(taskId)
@@ -44,7 +44,7 @@ async function world(task = fenced(), behaviour: Behaviour = {}) {
       managers: [manager.address],
       address: '',
       dataPathAddress: '',
-      featureLevel: 2,
+      featureLevel: OWN_FEATURE_LEVEL,
       describe: (description) => description,
       onClusterChange: () => {},
     }).run({ signal: abort.signal })

@@ -21,7 +21,6 @@ async function node() {
     behaviour: () => ({ stop: { afterMs: 500, code: 0 } }),
   })
   const manager = rest.manager('m1')
-  manager.featureLevel = 15
   const events: string[] = []
   engine.onProgram = ({ id }, { kind }) => kind !== 'listen' && events.push(`${id} ${kind}`)
   let worker = startAgent([manager])

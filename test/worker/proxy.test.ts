@@ -2,6 +2,7 @@
 
 import { text } from 'node:stream/consumers'
 import t from 'tap'
+import { DEFAULT_PROXY_SETTINGS } from '../../src/api/http/proxy-settings.ts'
 import type { Site, SiteRoute, SitesMessage } from '../../src/api/http/site.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -17,7 +18,7 @@ import { LINK_LEVELS, tableFiles } from '../../src/worker/proxy/table-files.ts'
 import { type StreamSourceOptions, streamSource } from '../../src/worker/streams/stream-server.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 
-const site = (host: string): Site => ({ host, routes: [], certificate: undefined })
+const site = (host: string): Site => ({ host, routes: [], certificate: undefined, passesChallenges: false })
 const message = (host: string, over: Partial<SitesMessage> = {}): SitesMessage => ({
   kind: 'sites',
   complete: false,
@@ -25,6 +26,7 @@ const message = (host: string, over: Partial<SitesMessage> = {}): SitesMessage =
   set: [site(host)],
   removed: [],
   thumbprint: '',
+  settings: DEFAULT_PROXY_SETTINGS,
   ...over,
 })
 const SERVING = { loadedId: async () => '', probe: async ({ status }: Probe) => status, goVersion: async () => '' }
@@ -65,7 +67,8 @@ t.test(
         match: 'prefix',
         when,
         steps,
-        backend: { serviceId: 'web', port: 80 },
+        url: '',
+        backend: { serviceId: 'web', service: 'web', port: 80 },
       }
       return underConditions(route, []).map(({ match }) => match?.length)
     }

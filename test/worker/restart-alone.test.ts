@@ -23,7 +23,6 @@ async function cluster(tasks: readonly Task[] = [web()], behaviour: Behaviour = 
   const { clock, engine, startAgent, until, ...rest } = world({ behaviour: () => behaviour })
   const volumes = new SimulatedVolumes(engine, clock, new SeededRandom(1))
   const manager = rest.manager('m1')
-  manager.featureLevel = 13
   const moments: string[] = []
   const startsMs: number[] = []
   engine.onMoment = (taskId, moment) => {

@@ -34,7 +34,6 @@ async function node(
 ) {
   const { clock, engine, network, storage, startAgent, until, ...rest } = world(more)
   const manager = rest.manager('m1')
-  manager.featureLevel = 16
   const sealedFiles = new MemorySealedFiles()
   const machine: { refusal?: CodedError | undefined; sources: BindSourceStates } = { sources: { '/nfs': 'network' } }
   const dialer: Dialer = {
@@ -42,13 +41,7 @@ async function node(
   }
   const start = () => startAgent([manager], { sealedFiles, dialer, lookAtSources: async () => machine.sources })
   const label = async (isOn: boolean, unresumedServices: readonly string[] = []): Promise<void> => {
-    const own = { role: 'worker', availability: 'active', nodeLabels: {}, rootDigest: '' } as const
-    manager.send({
-      kind: 'cluster',
-      managers: manager.managers,
-      ...own,
-      ...(isOn && { resumes: true, unresumedServices }),
-    })
+    manager.tellCluster(isOn ? { resumes: true, unresumedServices } : {})
     await clock.advance(100)
   }
   const answer = (answers: boolean): void => {

@@ -14,7 +14,6 @@ async function started(pace = {}) {
   const [m1, m2, m3] = [made.manager('m1'), made.manager('m2'), made.manager('m3')]
   for (const manager of [m1, m2, m3]) {
     manager.managers = [m1.address, m2.address, m3.address]
-    manager.takesStandbys = true
     manager.pace = pace
     if (manager !== m1) manager.mode = { kind: 'redirects', leader: m1.address }
   }
@@ -77,20 +76,9 @@ t.test('standby connections follow the list of managers, and come again after th
   m2.standbys.closeAll()
   await clock.advance(1_100)
   t.same(held(), [0, 1, 1])
-  const managers = [m1.address, m2.address]
-  m1.send({ kind: 'cluster', managers, role: 'worker', availability: 'active', nodeLabels: {}, rootDigest: '' })
+  m1.tellCluster({ managers: [m1.address, m2.address] })
   await clock.advance(60_000)
   t.same(held(), [0, 1, 0])
-})
-
-t.test('a worker opens none under an older leader', async (t) => {
-  const { m1, m2, held, clock } = await started()
-  m1.takesStandbys = false
-  m1.close(1000)
-  await clock.advance(1_000)
-  const { connections } = m2
-  await clock.advance(60_000)
-  t.same([...held(), m2.connections], [0, 0, 0, connections])
 })
 
 t.test('heartbeats are quiet only while the worker would be called, and has no fenced task', async (t) => {

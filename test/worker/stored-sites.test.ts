@@ -1,6 +1,7 @@
 // Which sites a proxy gets after a boot, and how long their keys stay on the node's disk.
 
 import t from 'tap'
+import { DEFAULT_PROXY_SETTINGS } from '../../src/api/http/proxy-settings.ts'
 import type { SitesMessage } from '../../src/api/http/site.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -20,9 +21,10 @@ const sites = (host: string, over: Partial<SitesMessage> = {}): SitesMessage => 
   kind: 'sites',
   complete: true,
   more: false,
-  set: [{ host, routes: [], certificate: undefined }],
+  set: [{ host, routes: [], certificate: undefined, passesChallenges: false }],
   removed: [],
   thumbprint: '',
+  settings: DEFAULT_PROXY_SETTINGS,
   ...over,
 })
 

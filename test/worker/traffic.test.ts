@@ -2,11 +2,9 @@
 
 import t from 'tap'
 import { serves } from '../../src/api/convergence/slot-task.ts'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Assigned } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { SERVICE } from '../../src/api/settings/services.ts'
-import { workerNeed } from '../../src/manager/tasks/worker-needs.ts'
 import type { ObservedContainer } from '../../src/worker/executor.ts'
 import { listenWait } from '../../src/worker/tasks/listen-wait.ts'
 import type { Behaviour } from '../sim/machine/simulated-engine.ts'
@@ -25,10 +23,9 @@ const PUBLIC = { publicPorts: { ports: [80] } }
 const LOOPBACK = 0
 const READINESS = { [SERVICE.healthCheck.label]: 'readiness' }
 
-function worker(task: Task, behaviour: Behaviour, featureLevel: number = LEVELS.listeningPorts) {
+function worker(task: Task, behaviour: Behaviour) {
   const made = world({ behaviour: () => behaviour })
   const m1 = made.manager('m1')
-  m1.featureLevel = featureLevel
   m1.assigned = [assigned(task)]
   const reports = () => m1.heardOf('status').flatMap(({ updates }) => updates.map(({ status }) => status))
   return { ...made, ...made.startAgent([m1]), m1, reports, status: () => m1.statuses.get(task.id)! }
@@ -115,12 +112,17 @@ t.test('an exit or a stop ends the wait at once, and the task never counts as ru
   await stopped.stop()
 })
 
-t.test('a task from before an upgrade reports its ports to the first leader that keeps them', async (t) => {
-  const { clock, status, stop, startAgent, m1, engine } = worker(makeTask({ id: 'a' }), {}, LEVELS.keptLogs)
+t.test('a task whose stored status lacks its ports reports them, and keeps them when it fails', async (t) => {
+  const { clock, status, stop, startAgent, m1, engine, storage } = worker(makeTask({ id: 'a' }), {})
   await clock.advance(5_000)
-  t.match(status(), { state: 'running', listeningPorts: undefined })
   await stop()
-  m1.featureLevel = LEVELS.listeningPorts
+  const { listeningPorts: _ports, ...stored } = status()
+  m1.statuses.set('a', stored)
+  await clock.wait(
+    storage.write([{ kind: 'status', taskId: 'a', known: { status: stored, unhealthy: false } }]),
+    1_000,
+    'the write',
+  )
   const next = startAgent([m1])
   await clock.advance(1_000)
   t.same(status().listeningPorts, [80])
@@ -280,7 +282,6 @@ t.test('with a readiness check, a task leaves traffic and returns in the same co
   t.ok(isServed())
   t.equal(status().cause, undefined)
   t.match(engine.containers(), [{ state: 'running' }])
-  t.equal(workerNeed(task)?.level, LEVELS.readiness)
   await next.stop()
 })
 

@@ -1,4 +1,4 @@
-// Adapts a site for a proxy that cannot see the client's address behind an upstream proxy (an older worker, or Caddy 2.6).
+// Adapts a site for a proxy that cannot see the client's address behind an upstream proxy (Caddy 2.6).
 
 import { UNAVAILABLE } from '../routes/route.ts'
 import type { Site } from './site.ts'

@@ -1,5 +1,7 @@
 // What is known about versions of Caddy, and of the Go that builds it. docs/reference/security.md names the advisories.
 
+import { compareVersions } from '../../lib/text/compare-versions.ts'
+
 /** For the faults of a protocol, the first fixed version of each series of Go, the oldest first. */
 export const GO_FIXES = {
   http1: ['1.26.11', '1.27.4'],
@@ -17,9 +19,6 @@ export function knownChanges(image: string): readonly string[] {
       ? [
           'Versions after 2.11.4 also drop those with a dot, refuse more than 16 KiB of request headers, and end an upload or download that stalls for a minute.',
         ]
-      : []),
-    ...(isAfter('2.11.7')
-      ? ['With Caddy 2.11.8 and later, many routes answer 503 on a node whose swarmd is older than 0.7.0.']
       : []),
   ]
 }
@@ -52,6 +51,5 @@ function caddyVersion(image: string): string | undefined {
 }
 
 function isBefore(version: string, other: string): boolean {
-  const [ours = [], theirs = []] = [version, other].map((one) => one.split('.').map(Number))
-  return ([0, 1, 2].map((at) => (ours[at] ?? 0) - (theirs[at] ?? 0)).find((step) => step !== 0) ?? 0) < 0
+  return compareVersions(version, other) < 0
 }

@@ -1,4 +1,4 @@
-// Adapts a site for a proxy that supports only the basic route steps (an older worker, or Caddy 2.6). Cosmetic steps are dropped. A route
+// Adapts a site for a proxy that supports only the basic route steps (Caddy 2.6). Cosmetic steps are dropped. A route
 // answers 503 if it would lose an access check or send requests to the wrong place.
 
 import { isGuard, type Step, UNAVAILABLE } from '../routes/route.ts'

@@ -15,8 +15,8 @@ export interface KeyPair {
 export interface Backend
   extends Pick<RouteOptions, 'sticky' | 'timeoutMs' | 'protocol' | 'proxyProtocol' | 'hidesHost'> {
   readonly serviceId: string
-  /** the service's name, for the access log; undefined from older leaders */
-  readonly service?: string
+  /** the service's name, for the access log */
+  readonly service: string
   /** the host outside the cluster that gets the requests in place of tasks */
   readonly external?: string | undefined
   readonly port: number
@@ -27,8 +27,8 @@ export interface Backend
 }
 
 export interface SiteRoute extends Pick<Route, 'scheme' | 'path' | 'match' | 'when'> {
-  /** the route's name in the access log; undefined from older leaders */
-  readonly url?: string
+  /** the route's name in the access log */
+  readonly url: string
   /**
    * true: a later route has different access checks. This route then takes a request only if it also matches under Traefik's rules, in
    * which paths are case-sensitive; see worker/proxy/site-rules.ts.
@@ -45,8 +45,8 @@ export interface Site {
   /** The first route that matches takes the request. */
   readonly routes: readonly SiteRoute[]
   readonly certificate: KeyPair | undefined
-  /** true: the cluster needs no HTTP-01 challenge for this host, so its routes get such requests. Older leaders never set it. */
-  readonly passesChallenges?: boolean
+  /** true: the cluster needs no HTTP-01 challenge for this host, so its routes get such requests. */
+  readonly passesChallenges: boolean
 }
 
 export interface SitesMessage {
@@ -59,6 +59,6 @@ export interface SitesMessage {
   readonly removed: readonly string[]
   /** thumbprint of the ACME account's key, with which the proxy answers challenges; empty without ACME */
   readonly thumbprint: string
-  /** the cluster's settings for the proxy; undefined from older leaders */
-  readonly settings?: ProxySettings
+  /** the cluster's settings for the proxy */
+  readonly settings: ProxySettings
 }

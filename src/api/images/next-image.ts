@@ -1,12 +1,10 @@
 // During an update, the nodes of a service's outdated tasks fetch the new image before those tasks are replaced.
 
-import { LEVELS } from '../feature-levels.ts'
 import type { ProjectService } from '../mounts/moved-image-volumes.ts'
 import type { Node, Service, Task } from '../objects.ts'
 import { externalHost } from '../services/external-host.ts'
 import { type PullPolicy, pullPolicy } from '../services/service-labels.ts'
 import { isToRun } from '../spec.ts'
-import { paddedLogin } from './registry-login.ts'
 
 /** All that a node needs to get the image of a service. */
 export interface WantedImage {
@@ -27,7 +25,7 @@ export interface NextImage extends WantedImage {
    * successor that reaches the state `ready` already shows that the image is there.
    */
   readonly reportIn: readonly string[]
-  /** If set, the node also reports an error if the image would leave the data of one of these replicas behind. Older workers ignore it. */
+  /** If set, the node also reports an error if the image would leave the data of one of these replicas behind. */
   readonly replicas?: ProjectService & { readonly slots: readonly number[] }
 }
 
@@ -45,11 +43,10 @@ export type NextImageState = 'present' | 'fetching' | { readonly failed: string 
 /**
  * Whether the node of an outdated task has the service's new image. The node reports this only while the task's successor is waiting for an
  * address or a node; without a report, the result is 'fetching'. 'unknown' means that no report will come, because the image is unchanged,
- * the task does not run, or the node is too old or not ready.
+ * the task does not run, or the node is not ready.
  */
 export function nextImageOn(oldTask: Task, service: Service, node: Node | undefined): NextImageState {
-  const canFetch = node?.status.state === 'ready' && (node.olderLevel ?? LEVELS.safeUpdates) >= LEVELS.safeUpdates
-  if (!canFetch || nextImageOf(oldTask, service) === undefined) return 'unknown'
+  if (node?.status.state !== 'ready' || nextImageOf(oldTask, service) === undefined) return 'unknown'
   const report = oldTask.status.nextImage
   if (report?.specVersion !== service.specVersion) return 'fetching'
   return report.error === '' ? 'present' : { failed: report.error }
@@ -66,7 +63,7 @@ export function nextImageOf({ spec, status, desiredState }: Task, service: Servi
 /** Builds the command to prefetch the image in the service's current spec, which the successor of `task` will run. */
 export function successorImage({ id, specVersion, spec, registryAuth }: Service, task: Task): NextImage {
   const image = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
-  const wanted = { serviceId: id, image, registryAuth: paddedLogin(registryAuth), policy: pullPolicy(spec.Labels) }
+  const wanted = { serviceId: id, image, registryAuth, policy: pullPolicy(spec.Labels) }
   return { ...wanted, specVersion, taskId: task.id, reportIn: [] }
 }
 

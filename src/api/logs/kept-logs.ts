@@ -15,7 +15,7 @@ export interface LogOrigin {
    */
   readonly stack?: string | undefined
   readonly jobIteration?: number | undefined
-  /** by `logVersionOf`; undefined if an older node has kept the log, or the node no longer knew the task */
+  /** by `logVersionOf`; undefined if the log was stored before 0.10.0, or the node no longer knew the task */
   readonly logVersion?: number | undefined
   /** ids of the task's secrets, whose values can then be masked in the log; undefined if they are not known */
   readonly secretIds?: readonly string[] | undefined

@@ -1,6 +1,6 @@
 // The headers and line details that swarmd adds to a log response.
 
-/** Confirms that `grep` was applied. An older swarmd and a Docker Engine ignore that parameter, and send all lines. */
+/** Confirms that `grep` was applied. A Docker Engine ignores that parameter, and sends all lines. */
 export const GREP_HEADER = 'x-swarmd-grep'
 
 /** In a response to `kept=1`: the nodes whose kept logs are missing, and why. A URL-encoded text for users. */

@@ -11,10 +11,10 @@ export interface LogOptions {
   readonly stderr: boolean
   /**
    * Whether each line contains the log driver's details, as for `docker logs --details`. The stream then begins with
-   * DETAILS_FRAME. Older workers ignore this option: they send neither details nor DETAILS_FRAME.
+   * DETAILS_FRAME.
    */
   readonly details?: boolean
-  /** Only lines that match are sent, and `tail` counts these. Only for workers with LEVELS.keptLogs. */
+  /** Only lines that match are sent, and `tail` counts these. */
   readonly grep?: Grep
 }
 

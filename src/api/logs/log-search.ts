@@ -1,4 +1,4 @@
-// Searches logs for a pattern. A worker searches its own logs; the leader does the same with the lines of an older worker.
+// Searches logs for a pattern. Each worker searches its own logs.
 
 import type { RE2JS } from 're2js'
 import { Mutex } from '../../lib/async/mutex.ts'

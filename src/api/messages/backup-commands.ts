@@ -58,8 +58,8 @@ export type BackupCommand =
       readonly kind: 'store-volumes'
       readonly volumes: readonly VolumeToStore[]
       readonly maxPauseMs: number
-      /** Allows a FailedVolume in the answer. Without it, one failed volume fails the whole command, as a 0.4.0 leader expects. */
-      readonly takesFailures?: boolean
+      /** Without this, a 0.9.0 node fails the whole command in place of answering with a FailedVolume. */
+      readonly takesFailures: true
       /** gives the snapshots the mark `replaced` */
       readonly isReplaced?: boolean
     } & Storing)
@@ -107,11 +107,11 @@ export type BackupCommand =
     } & InRepository)
   | ({ readonly kind: 'prune-repository' } & InRepository)
   /**
-   * Checks the structure, and reads one of `parts` parts of the data, counted from 1. Without `part`, which needs level 13, it reads no
-   * data. Fails with REPOSITORY_DAMAGED.
+   * Checks the structure, and reads one of `parts` parts of the data, counted from 1. Without `part`, it reads no data.
+   * Fails with REPOSITORY_DAMAGED.
    */
   | ({ readonly kind: 'check-repository'; readonly part?: number | undefined; readonly parts: number } & InRepository)
-  /** Reads all data, and takes what is damaged out of the index, so that backups store it again. This and the next three need level 13. */
+  /** Reads all data, and takes what is damaged out of the index, so that backups store it again. */
   | ({ readonly kind: 'repair-repository' } & InRepository)
   /** Answers with the ids of the snapshots that are unreadable, or need data which the index lacks. */
   | ({ readonly kind: 'list-broken-snapshots' } & InRepository)

@@ -42,7 +42,6 @@ export type Assigned =
   | { readonly kind: 'network'; readonly network: Network }
   /** credentials for the registry of a service's image, which the worker keeps in memory only */
   | { readonly kind: 'registry-auth'; readonly serviceId: string; readonly auth: string }
-  /** only for workers with at least LEVELS.dataPlane */
   | DataPlaneRecord
 
 export type AssignedKind = Assigned['kind']
@@ -68,11 +67,9 @@ export interface AttachmentRequest {
   readonly addresses: readonly string[]
   /**
    * The id of an existing attachment of this node. If it is set, that attachment gets the name and aliases, and no new one is created.
-   * `addresses` must then be the attachment's own: an older manager, which ignores this field, finds them taken and refuses with
-   * NO_ADDRESS.
    */
   readonly renames?: string
-  /** Only with `renames`: the container has stopped, so its names must not resolve. An older manager ignores this field. */
+  /** Only with `renames`: the container has stopped, so its names must not resolve. */
   readonly isStopped?: boolean
 }
 
@@ -88,12 +85,12 @@ export type AttachmentAnswer =
   /** `message` is for the user. It is Docker's text if Docker has the same error. */
   | { readonly kind: 'refused'; readonly code: string; readonly message: string }
 
-/** A worker's request to get a task's image from another node. Only a manager with LEVELS.safeUpdates knows the optional fields. */
+/** A worker's request to get a task's image from another node. */
 export interface ImageRequest {
   readonly taskId: string
   /** The pull has failed or stalled without a refusal, or the registry has refused the stored login for a digest. */
   readonly isRegistryDown?: boolean
-  /** The registry has refused the image's digest, but not for the login. A leader before 0.9.0 ignores this, and refuses at once. */
+  /** The registry has refused the image's digest, but not for the login. */
   readonly isDeleted?: boolean
   /** true: the request is for the image that the service is being updated to, not for the task's current image. */
   readonly isNext?: boolean
@@ -109,32 +106,25 @@ export type WorkerMessage =
        */
       readonly address: string
       readonly dataPathAddress: string
-      /** see `Node.privateRanges`; undefined from older workers */
+      /** see `Node.privateRanges` */
       readonly privateRanges?: readonly string[]
       /** id of the worker's previous session; empty if there was none. Managers do not use it. */
       readonly previousSessionId: string
       readonly featureLevel: number
-      /**
-       * The current report of the node's data plane. undefined from older workers, and while the data plane is still
-       * starting: the worker then sends `data-path` later.
-       */
+      /** The current report of the node's data plane. undefined while that is still starting: the worker then sends `data-path` later. */
       readonly dataPath?: DataPlaneReport
-      /**
-       * Whether the worker stops a running task only after the manager has sent `withdrawn`, so that no new connection
-       * fails. undefined from older workers, which wait a second instead.
-       */
-      readonly awaitsWithdrawals?: boolean
-      /** Whether the worker understands data plane records in the compact encoding of record-rows.ts. */
-      readonly takesRows?: boolean
-      /** digests of the assignments that the worker still has, so that the leader need not send them again; older workers omit this */
-      readonly holdings?: Holdings
+      /** Only a 0.9.0 leader reads these two. Without them, it delays stop requests, and does not use record-rows.ts. */
+      readonly awaitsWithdrawals?: true
+      readonly takesRows?: true
+      /** digests of the assignments that the worker still has, so that the leader need not send them again */
+      readonly holdings: Holdings
       /**
        * Whether the manager may answer heartbeats before it sends the assignments. A worker never sets this if it has a fenced task, which
        * may run only while a leader answers. An early answer would let that task start, although the leader may have replaced it.
        */
       readonly mayWait?: boolean
-      /** identifies the worker's process across its sessions; undefined from older workers, which do not know `roll-call` */
-      readonly runId?: string
+      /** identifies the worker's process across its sessions */
+      readonly runId: string
     }
   /** The answer to `roll-call`; it may be sent before `welcome`. `runsMs`: time since the worker started */
   | { readonly kind: 'present'; readonly call: number; readonly runsMs: number }
@@ -144,16 +134,14 @@ export type WorkerMessage =
   | { readonly kind: 'managers' }
   /** The report of the node's data plane has changed. */
   | { readonly kind: 'data-path'; readonly report: DataPlaneReport }
-  /**
-   * `takesPace`: the worker sends its next heartbeat at the time that the answer's `nextMs` gives. `quiet`: this heartbeat needs no answer;
-   * see `HeartbeatPace.quietMs`. Older workers send neither `takesPace` nor `wallMs`.
-   */
+  /** `quiet`: this heartbeat needs no answer; see `HeartbeatPace.quietMs`. */
   | {
       readonly kind: 'heartbeat'
       readonly sequence: number
-      readonly takesPace?: boolean
+      /** Only a 0.9.0 leader reads this. Without it, its answer has no `HeartbeatPace`. */
+      readonly takesPace?: true
       readonly quiet?: boolean
-      readonly wallMs?: number
+      readonly wallMs: number
     }
   /**
    * The newest state of each task whose state has changed. One message contains at most 500 tasks. The manager answers
@@ -185,7 +173,7 @@ export type WorkerMessage =
    */
   | { readonly kind: 'attach'; readonly requestId: string; readonly request: AttachmentRequest }
   | { readonly kind: 'detach'; readonly requestId: string; readonly attachmentId: string }
-  /** Asks to get the task's image from another node. Only for a manager with LEVELS.builtImages, which answers with `image`. */
+  /** Asks to get the task's image from another node. The manager answers with `image`. */
   | ({ readonly kind: 'image-request' } & ImageRequest)
   /** Asks for a complete set of assignments, because a message was missing or malformed. */
   | { readonly kind: 'resync' }
@@ -198,19 +186,14 @@ export type ManagerMessage =
       /** time without a message after which the worker looks for another manager */
       readonly silenceMs: number
       readonly managers: readonly ManagerAddress[]
-      /** the manager's feature level; undefined from older managers means 1 */
+      /** the manager's feature level; undefined from the first release, which a worker declines */
       readonly featureLevel?: number
-      /**
-       * Whether the manager sends `withdrawn` for every running task that has to stop, within a minute. undefined from
-       * older managers, which may never send `withdrawn`.
-       */
-      readonly tellsWithdrawals?: boolean
-      /** Whether the manager understands the messages `leaving` and `witness`. */
-      readonly takesDepartures?: boolean
-      /** Whether the manager serves `/standby`. If so, the other managers probably do too. */
-      readonly takesStandbys?: boolean
-      /** number of nodes, from which the worker estimates how long a new leader may keep it waiting; undefined from older managers */
-      readonly nodes?: number
+      /** Only a 0.9.0 worker reads these three. Without them, it does not await `withdrawn`, send `leaving`, or dial `/standby`. */
+      readonly tellsWithdrawals?: true
+      readonly takesDepartures?: true
+      readonly takesStandbys?: true
+      /** number of nodes, from which the worker estimates how long a new leader may keep it waiting */
+      readonly nodes: number
     }
   /**
    * This manager is not the leader. If `leader` is undefined or has an empty address, the leader is unknown, and the
@@ -221,7 +204,7 @@ export type ManagerMessage =
       readonly leader: ManagerAddress | undefined
       readonly managers: readonly ManagerAddress[]
     }
-  /** only for workers with at least LEVELS.http that run the HTTP proxy */
+  /** only for workers that run the HTTP proxy */
   | SitesMessage
   /** Without `nextMs`, the worker chooses its own heartbeat interval. */
   | ({ readonly kind: 'heartbeat-ack'; readonly sequence: number } & Partial<HeartbeatPace>)
@@ -246,7 +229,7 @@ export type ManagerMessage =
       readonly sequence: number
       readonly set: readonly Assigned[]
       readonly removed: readonly AssignedKey[]
-      /** digests for resuming the session later; only in the last message of an update, and never from older managers */
+      /** digests for resuming the session later; only in the last message of an update */
       readonly summary?: UpdateSummary
     }
   /**
@@ -259,7 +242,7 @@ export type ManagerMessage =
   | { readonly kind: 'attachment'; readonly requestId: string; readonly answer: AttachmentAnswer }
   /** `problem` is why the node still lacks the task's image; '' if it has it now. */
   | { readonly kind: 'image'; readonly taskId: string; readonly problem: string }
-  /** The images that the node should prefetch for updates. The list replaces the previous one. Only for workers with LEVELS.safeUpdates. */
+  /** The images that the node should prefetch for updates. The list replaces the previous one. */
   | { readonly kind: 'next-images'; readonly images: readonly NextImage[] }
   /**
    * Tells the worker to open a `/bulk` connection, and to answer `request` there with StreamFrames. The connection goes
@@ -280,34 +263,31 @@ export type ManagerMessage =
       readonly availability: 'active' | 'pause' | 'drain'
       readonly nodeLabels: Readonly<Record<string, string>>
       readonly rootDigest: string
-      /**
-       * `issuer`: digest of the root certificate that signs new certificates. `roots`: digests of all trusted root
-       * certificates. undefined from older managers.
-       */
+      /** `issuer`: digest of the root certificate that signs new certificates. `roots`: digests of all trusted root certificates. */
       readonly trust?: { readonly issuer: string; readonly roots: readonly string[] }
-      /** which API a task gets when it mounts the Docker socket; older managers omit this, which means `swarmd` */
-      readonly taskSocket?: TaskSocketKind
-      /** when the worker removes unused images and containers; undefined from older managers: never */
-      readonly cleanUp?: CleanUpSettings
+      /** which API a task gets when it mounts the Docker socket */
+      readonly taskSocket: TaskSocketKind
+      /** when the worker removes unused images and containers */
+      readonly cleanUp: CleanUpSettings
       /**
        * The images that the worker's clean-up must not remove. While the clean-up is off, only images from `stack deploy --build` are
-       * listed. Older managers omit this field.
+       * listed.
        */
-      readonly keptImages?: readonly string[]
+      readonly keptImages: readonly string[]
       /** The images that `backup recover` has loaded. A worker asks for them even if a registry refuses them. */
       readonly recoveredImages?: readonly string[]
-      /** the paths on which the worker reports in `NodeDescription.BindSources`; undefined if there are none, and from older managers */
+      /** the paths on which the worker reports in `NodeDescription.BindSources`; undefined if there are none */
       readonly bindSources?: readonly string[]
       /** those of `bindSources` on which the worker also reports in `NodeDescription.BindContents` */
       readonly comparedSources?: readonly string[]
       /** those of `bindSources` on which the worker reports in `NodeDescription.FolderCopies` */
       readonly soughtFolders?: readonly string[]
-      /** limits for the logs of ended tasks; older managers omit this, and the worker then uses the defaults */
-      readonly keptLogs?: KeptLogSettings
-      /** the cluster's UDP port for unencrypted VXLAN packets; undefined from older managers */
-      readonly dataPathPort?: number
-      /** the address ranges for the data plane's own use; older managers omit this, and the worker then uses the defaults */
-      readonly nodeRanges?: NodeRanges
+      /** limits for the logs of ended tasks */
+      readonly keptLogs: KeptLogSettings
+      /** the cluster's UDP port for unencrypted VXLAN packets */
+      readonly dataPathPort: number
+      /** the address ranges for the data plane's own use */
+      readonly nodeRanges: NodeRanges
       /** set while the cluster's label `io.swarmctl.resume` is on */
       readonly resumes?: true
       /** only with `resumes`: ids of the services that have that label with `false` */
@@ -326,7 +306,7 @@ export const SESSION_CLOSE = {
   malformed: 4004,
   /** no heartbeat arrived in time */
   expired: 4005,
-  /** another machine has this node's identity; only for workers with a `runId` */
+  /** another machine has this node's identity */
   clone: 4006,
 } as const
 
@@ -336,7 +316,7 @@ export const SESSION_CLOSE = {
  */
 export const DETAILS_FRAME: Uint8Array = new Uint8Array(8)
 
-/** Requests about the logs that a node keeps of ended tasks. Only workers with LEVELS.keptLogs understand them. */
+/** Requests about the logs that a node keeps of ended tasks. */
 export type KeptLogsRequest =
   /** Reads the kept logs that match the query. KEPT_STREAM describes the metadata frames in the answer. */
   | { readonly kind: 'kept-logs'; readonly query: KeptQuery; readonly options: LogOptions }
@@ -359,10 +339,7 @@ export type StreamRequest =
    * (see Tunnel).
    */
   | { readonly kind: 'tunnel' }
-  /**
-   * Opens a tunnel for one NodeCommand. Despite the name `volume`, the command may be of any kind. Only nodes whose description has the
-   * field `VolumeProblem` understand this request.
-   */
+  /** Opens a tunnel for one NodeCommand. Despite the name `volume`, the command may be of any kind. */
   | { readonly kind: 'volume'; readonly order: NodeCommand }
 
 /**

@@ -29,13 +29,13 @@ export interface Peer {
   readonly encryptionProblem: string
   /** the cluster's stage of encryption, the same for all nodes; undefined means `off` */
   readonly encryption?: EncryptionStage
-  /** port on which a manager listens for other nodes; undefined for workers, and in records from older managers */
+  /** port on which a manager listens for other nodes; undefined for workers */
   readonly controlPort?: number
   /** true: the cluster is so large that not every node knows every other */
   readonly sparse?: boolean
-  /** true: the node's kernel echoes probes, so lost probes indicate a fault; undefined for older versions and for a node that is down */
+  /** true: the node's kernel echoes probes, so lost probes indicate a fault; undefined for a node that is down */
   readonly answersProbes?: boolean
-  /** true: the node is down, and its kernel echoes probes if it still runs. Older nodes ignore this, and do not probe it. */
+  /** true: the node is down, and its kernel echoes probes if it still runs. */
   readonly mayAnswerProbes?: boolean
   /** the node's IPv6 support, copied from `DataPlaneReport.ipv6` */
   readonly ipv6?: Ipv6Support
@@ -88,7 +88,7 @@ export interface OverlayEndpoint {
    * service's virtual address, published ports and DNS names do not lead to it.
    */
   readonly serving: boolean
-  /** true: the task is starting and not yet `serving`; undefined in records from older managers */
+  /** true: the task is starting and not yet `serving` */
   readonly starting?: boolean
   /** true: the task is `starting` only because it does not listen yet; on Docker it would be serving */
   readonly awaitsPorts?: boolean
@@ -104,7 +104,7 @@ export interface OverlayEndpoint {
   readonly replaced?: boolean
   /** true: the container is `lost`, and its service has other replicas */
   readonly hasSiblings?: boolean
-  /** true: the container is `replaced`, and was its service's single replica. Older nodes ignore it. */
+  /** true: the container is `replaced`, and was its service's single replica */
   readonly single?: boolean
   /** true: the container is `single`, and this node sends new connections to its successor. Set by each node, never by a manager. */
   readonly superseded?: boolean
@@ -126,7 +126,7 @@ export interface OverlayEndpoint {
   readonly httpRole?: HttpRole
   /**
    * Maps each published port, as `port/protocol`, to the port in this task's container. While an update changes the target ports, they
-   * differ from those in the service's record. Only set on the ingress network; undefined in records from older managers.
+   * differ from those in the service's record. Only set on the ingress network.
    */
   readonly targets?: Readonly<Record<string, number>>
   /** While an update changes the port of a route: maps the port to which the HTTP proxy may connect to that of this container. */
@@ -178,28 +178,25 @@ export interface OverlayService {
   readonly networkId: string
   readonly name: string
   readonly aliases: readonly string[]
-  /** the name of the service's stack; undefined for a service without a stack, and in records from older managers */
+  /** the name of the service's stack; undefined for a service without a stack */
   readonly stack?: string
   /** IPv4 and IPv6 addresses; empty if the service uses DNS round robin (`dnsrr`) instead */
   readonly virtualIps: readonly string[]
   readonly ports: readonly PublishedPort[]
-  /**
-   * Ports that are open only on some addresses of the nodes. They are not in `ports`, because older nodes would open
-   * them on all addresses. undefined: the service has no such ports.
-   */
+  /** Ports that are open only on some addresses of the nodes, and are not in `ports`. undefined: the service has no such ports. */
   readonly portsAt?: readonly AddressedPort[]
   /**
    * Ports that one version of the service publishes in ingress mode, and another in host mode. A node leaves such a port to a container,
-   * but forwards its connections as long as a task with the port in ingress mode serves. Older nodes ignore these ports.
+   * but forwards its connections as long as a task with the port in ingress mode serves.
    */
   readonly sharedPorts?: readonly (PublishedPort | AddressedPort)[]
   /** connections from one client address go to the same task as long as the set of tasks stays the same */
   readonly affinity: boolean
-  /** Older nodes ignore it. A service with only routes has a record on the ingress network just while this or `external` is set. */
+  /** A service with only routes has a record on the ingress network just while this or `external` is set. */
   readonly hold?: ConnectionHold
-  /** The DNS name or address outside the cluster to which the service's names lead. Managers set it only when all nodes understand it. */
+  /** The DNS name or address outside the cluster to which the service's names lead. */
   readonly external?: string
-  /** Set with `external`: the host name that the service's containers had. Older nodes ignore it. */
+  /** Set with `external`: the host name that the service's containers had. A 0.9.0 node ignores it. */
   readonly hostname?: string
   /** Set with `external` on the ingress network, for a service that the HTTP proxy sends requests to. */
   readonly externalRoutes?: ExternalRoutes
@@ -260,25 +257,25 @@ export interface DataPlaneReport {
   readonly encryptionKeys: readonly string[]
   /** why the node cannot encrypt; empty if it can */
   readonly encryptionProblem: string
-  /** undefined in the stage `off`, and from older versions */
+  /** undefined in the stage `off` */
   readonly encryption?: EncryptionReport
   /** destinations of the host's routes in CIDR notation, without the routes of the data plane itself */
   readonly routes: readonly string[]
-  /** the /16 around each private address of the host (private-ranges.ts); undefined from older versions */
+  /** the /16 around each private address of the host (private-ranges.ts) */
   readonly privateRanges?: readonly string[]
-  /** `NodeRanges.subnet` as the data plane knows it; undefined from older versions, and from a data plane that does not work */
+  /** `NodeRanges.subnet` as the data plane knows it. Without it, a 0.9.0 leader takes the node for one that cannot change its ranges. */
   readonly nodeSubnet?: string
-  /** `NodeRanges.ipv6Prefix` as the data plane knows it; may be undefined, like `nodeSubnet` */
+  /** `NodeRanges.ipv6Prefix` as the data plane knows it */
   readonly ipv6Prefix?: string
-  /** true: the data plane supports `Peer.sparse`; undefined from older versions, and from a data plane that does not work */
+  /** Without this, a 0.9.0 leader sends the node all peers, even in a large cluster. */
   readonly takesSparsePeers?: boolean
   /** see `Peer.answersProbes` */
   readonly answersProbes?: boolean
-  /** the tunnels to other nodes that lose probes; undefined if there are none, or if the node's version sends no probes */
+  /** the tunnels to other nodes that lose probes; undefined if there are none */
   readonly brokenPaths?: readonly BrokenPath[]
-  /** the services with ports or routes whose task on this node stands in for one on a silent node; undefined from older versions */
+  /** the services with ports or routes whose task on this node stands in for one on a silent node */
   readonly spares?: readonly SpareReport[]
-  /** the node's IPv6 support; undefined if the machine has no IPv6 address, or runs an older version */
+  /** the node's IPv6 support; undefined if the machine has no IPv6 address */
   readonly ipv6?: Ipv6Support
   /** What does not work on this node, for example because another program uses a published port or the kernel lacks a feature. */
   readonly problems: readonly DataPlaneProblem[]
@@ -297,19 +294,6 @@ export interface BrokenPath {
   readonly encrypted: boolean
   /** size of the largest packet that passes between the two hosts; 0 if no packet passes */
   readonly mtu: number
-}
-
-/** Whether the report comes from a version that always uses DEFAULT_NODE_RANGES. */
-export function hasFixedRanges({ port, nodeSubnet }: DataPlaneReport): boolean {
-  return port > 0 && nodeSubnet === undefined
-}
-
-/**
- * Whether the node must get the records of all peers, even in a large cluster. That is so for older versions: they keep their containers
- * from sending to a node's tunnel port only if they have that node's record.
- */
-export function needsAllPeers({ port, takesSparsePeers }: DataPlaneReport): boolean {
-  return port > 0 && takesSparsePeers !== true
 }
 
 /** Problem code: the host has lost an address at which other nodes reach it, and the node could not switch to another address. */

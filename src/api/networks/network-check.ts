@@ -48,7 +48,7 @@ export interface ProbeAnswer {
   readonly results: readonly ProbeResult[]
   /** Set only if the host lacks the address that the node uses for its tunnels. `others` lists some addresses that the host does have. */
   readonly lacksAddress?: { readonly address: string; readonly others: readonly string[] }
-  /** texts for users: what the host's own firewall or a full conntrack table drops; undefined from older versions */
+  /** texts for users: what the host's own firewall or a full conntrack table drops */
   readonly hostProblems?: readonly string[]
 }
 
@@ -64,8 +64,8 @@ export interface NetworkCheckJson {
   readonly Probes: readonly NetworkProbeJson[]
   /** texts for users: what does not work, and what to do about it; empty if everything works */
   readonly Problems: readonly string[]
-  /** hostnames of the nodes that were left out because they are not ready; absent with an older leader */
-  readonly Untested?: readonly string[]
+  /** hostnames of the nodes that were left out because they are not ready */
+  readonly Untested: readonly string[]
 }
 
 export interface NetworkProbeJson {

@@ -30,7 +30,7 @@ export interface NodeRanges {
   readonly ipv6Prefix: string
 }
 
-/** The ranges that apply without a setting. Older versions support only these. */
+/** The ranges that apply without a setting. */
 export const DEFAULT_NODE_RANGES: NodeRanges = {
   subnet: '100.96.0.0/15',
   entryAddress: '172.31.254.77',
@@ -116,7 +116,7 @@ export function nodeRangesOf(spec: SwarmSpec | undefined): NodeRanges {
   }
 }
 
-/** Returns the default ranges if `known` is undefined, as in messages and files from an older version. */
+/** Returns the default ranges if `known` is undefined, as on a node outside a cluster, or in a state file that an early version has stored. */
 export function completeRanges(known: NodeRanges | undefined): NodeRanges {
   return known ?? DEFAULT_NODE_RANGES
 }

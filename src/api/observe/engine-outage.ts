@@ -8,14 +8,13 @@ import type { NodeDescription } from '../spec.ts'
  */
 export type EngineOutage = NonNullable<NodeDescription['EngineOutage']>
 
-/** Whether the node's engine is unavailable. Both fields are checked, because older workers report only `EngineProblem`. */
-export function lacksEngine({ EngineOutage, EngineProblem }: NodeDescription): boolean {
-  return EngineOutage !== undefined || EngineProblem !== undefined
+export function lacksEngine({ EngineOutage }: NodeDescription): boolean {
+  return EngineOutage !== undefined
 }
 
-/** Whether the node's running tasks may be about to end. With an older worker, they may also have ended unnoticed. */
-export function mayLoseContainers({ EngineOutage, EngineProblem }: NodeDescription): boolean {
-  return EngineOutage === undefined ? EngineProblem !== undefined : EngineOutage === 'containers-stop'
+/** Whether the node's running tasks may be about to end. */
+export function mayLoseContainers({ EngineOutage }: NodeDescription): boolean {
+  return EngineOutage === 'containers-stop'
 }
 
 export function runsNothing({ EngineOutage }: NodeDescription): boolean {

@@ -54,7 +54,7 @@ export interface UsageReport {
   readonly history: readonly HistoryRow[]
   /** why running tasks are missing from `tasks`; '' if none are missing */
   readonly problem: string
-  /** the size and free space of the node's disks; older versions do not report them */
+  /** the size and free space of the node's disks; only in a report by node */
   readonly disks?: readonly DiskJson[]
 }
 

@@ -3,7 +3,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { LIMITS } from '../limits.ts'
-import type { ContainerSpec, SecretReference } from '../spec.ts'
+import type { SecretReference } from '../spec.ts'
 
 /** Container label: the names of the container's variables that hold secrets, separated by commas. */
 export const SECRET_VARIABLES_LABEL = 'io.swarmctl.secret-variables'
@@ -15,10 +15,6 @@ const NAME = /^[A-Za-z_][\w.-]*$/
 export function variableOf({ File }: SecretReference): string | undefined {
   const name = File?.Name?.startsWith(PREFIX) ? File.Name.slice(PREFIX.length) : ''
   return NAME.test(name) ? name : undefined
-}
-
-export function hasSecretVariables(container: ContainerSpec | undefined): boolean {
-  return container?.Secrets?.some((reference) => variableOf(reference) !== undefined) === true
 }
 
 /** The error for a target that begins with `env:` but has no valid variable name; undefined for any other target. */

@@ -12,7 +12,7 @@ export const MAX_VOLUMES_PER_NODE = 20_000
 
 /**
  * A volume on its own node. `id` is the id of its record in the store, and also identifies its copies on other nodes. `hold` and `send`
- * refuse data that is older than `reached`; an older swarmd does not check that.
+ * refuse data that is older than `reached`.
  */
 export interface SourceVolume extends RequiredVolume {
   readonly id: string
@@ -106,9 +106,9 @@ export type VolumeNote =
   | { readonly kind: 'release' }
   /**
    * The receiver is ready. Its copy has all changes before `sinceMs` on the sender's clock; 0 if it does not know what the copy has.
-   * `copied` has the lineages of its complete copies of the volume; absent from an older receiver.
+   * `copied` has the lineages of its complete copies of the volume.
    */
-  | { readonly kind: 'ready'; readonly sinceMs: number; readonly copied?: readonly Lineage[] }
+  | { readonly kind: 'ready'; readonly sinceMs: number; readonly copied: readonly Lineage[] }
   | ({ readonly kind: 'changes' } & Changes)
   | ({ readonly kind: 'progress' } & Progress)
   | { readonly kind: 'done'; readonly result?: unknown }
@@ -118,9 +118,9 @@ export type VolumeNote =
 export interface Changes {
   /** relative paths, each followed by a zero byte; undefined: all files */
   readonly paths: Uint8Array | undefined
-  /** true: `paths` includes the files below renamed folders; absent from an older sender */
-  readonly seesRenames?: boolean
-  /** The sender offers to compare large files block by block (worker/volumes/blocks/frames.ts). An older receiver ignores that. */
+  /** Tells a 0.9.0 receiver that `paths` includes the files below renamed folders. */
+  readonly seesRenames?: true
+  /** Set if the sender compares large files block by block (worker/volumes/blocks/frames.ts). */
   readonly blocksFormat?: number
   /** the time up to which this transfer covers changes; it becomes the `sinceMs` of the next transfer */
   readonly untilMs: number
@@ -143,8 +143,8 @@ export interface Inventory {
   /** rsync's version */
   readonly rsync: string
   readonly hasReflinks: boolean
-  /** whether the node can compare large files block by block (see `Changes.blocksFormat`); absent from an older node */
-  readonly comparesBlocks?: boolean
+  /** Tells a 0.9.0 leader that the node compares large files block by block. */
+  readonly comparesBlocks?: true
   readonly freeBytes: number
 }
 
@@ -154,7 +154,7 @@ export interface FoundVolume extends RequiredVolume {
   readonly isEmpty: boolean
   /** the volume's size; -1 if unknown */
   readonly sizeBytes: number
-  /** the lineage on the node's disk; undefined if the node's swarmd is too old, or if the volume is not a plain directory */
+  /** the lineage on the node's disk; undefined if the volume is not a plain directory */
   readonly lineage?: Lineage | undefined
   /** size of the recently changed files, which a copy must read while writers are paused; undefined if not measured */
   readonly busyBytes?: number | undefined
@@ -163,8 +163,8 @@ export interface FoundVolume extends RequiredVolume {
 export interface FoundCopies {
   readonly id: string
   readonly generations: readonly number[]
-  /** the time and lineage of each generation of the copies; an older swarmd sends none */
-  readonly details?: readonly { readonly takenAt: string; readonly lineage?: Lineage | undefined }[] | undefined
+  /** the time and lineage of each generation of the copies */
+  readonly details: readonly { readonly takenAt: string; readonly lineage?: Lineage | undefined }[]
 }
 
 /** The suffix in the name of a kept volume (see KEPT_LABEL) that was created from a copy. */

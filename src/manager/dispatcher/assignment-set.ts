@@ -2,8 +2,6 @@
 // node's session.
 
 import { DATABASE_LABEL } from '../../api/database/role.ts'
-import { LEVELS } from '../../api/feature-levels.ts'
-import { paddedLogin } from '../../api/images/registry-login.ts'
 import type { Assigned, AssignedKey } from '../../api/messages/dispatcher.ts'
 import {
   type Digests,
@@ -13,10 +11,9 @@ import {
   statusDigest,
   withMember,
 } from '../../api/messages/resumption.ts'
-import { addressesOfPort } from '../../api/networks/publish-addresses.ts'
 import { awaitsAddresses, isUnknown, writesToMount } from '../../api/object-facts.ts'
 import type { StoreObject, Task } from '../../api/objects.ts'
-import { compareTaskStates, isTerminal, isToRun, type PortConfig, type TaskState } from '../../api/spec.ts'
+import { compareTaskStates, isTerminal, isToRun, type TaskState } from '../../api/spec.ts'
 import { withGivenFirstStart } from '../../api/tasks/first-start.ts'
 import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
@@ -25,7 +22,6 @@ import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { sharedPlacesOf } from '../tasks/shared-places.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
-import { workerNeed } from '../tasks/worker-needs.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -73,12 +69,12 @@ function needsDependencies(task: Task): boolean {
   return !isTerminal(task.status.state) && isToRun(task.desiredState)
 }
 
-function dependencies(view: StoreView, task: Task, featureLevel: number): readonly DependencyKey[] {
+function dependencies(view: StoreView, task: Task): readonly DependencyKey[] {
   if (!needsDependencies(task)) return []
   const container = task.spec.ContainerSpec
   const hasAuth = loginOfTasks(view.get('service', task.serviceId)) !== ''
   return [
-    ...(container?.Secrets ?? []).flatMap(({ SecretID: id = '' }) => secretKey(view, task, id, featureLevel)),
+    ...(container?.Secrets ?? []).flatMap(({ SecretID: id = '' }) => secretKey(view, task, id)),
     ...(container?.Configs ?? []).map((reference): DependencyKey => ({ kind: 'config', id: reference.ConfigID ?? '' })),
     ...task.attachments.map((attachment): DependencyKey => ({ kind: 'network', id: attachment.networkId })),
     ...(hasAuth ? [{ kind: 'registry-auth', id: task.serviceId } as const] : []),
@@ -87,54 +83,27 @@ function dependencies(view: StoreView, task: Task, featureLevel: number): readon
 
 /**
  * The key of the secret that the task needs. With a secret driver, each task has its own value, which it needs only until its container is
- * created. Older workers would wait for such a value forever, so they get the stored secret, and refuse the task with a reason.
+ * created.
  */
-function secretKey(view: StoreView, task: Task, secretId: string, featureLevel: number): readonly DependencyKey[] {
+function secretKey(view: StoreView, task: Task, secretId: string): readonly DependencyKey[] {
   const isDrivers = view.get('secret', secretId)?.spec.Driver !== undefined
-  if (!isDrivers || featureLevel < LEVELS.driverSecrets) return [{ kind: 'secret', id: secretId }]
+  if (!isDrivers) return [{ kind: 'secret', id: secretId }]
   return awaitsSecrets(task) ? [{ kind: 'secret', id: driverSecretId(secretId, task.id) }] : []
 }
 
-/**
- * Removes host-mode ports that are published only on some addresses of the node, if the worker is so old that it would open them
- * on all addresses.
- */
-function withoutUnsupportedPorts(task: Task, featureLevel: number): Task {
-  const { endpoint, serviceLabels } = task
-  const keep = (port: PortConfig) =>
-    port.PublishMode !== 'host' ||
-    featureLevel >= (port.PublishedPort ? LEVELS.publishAddresses : LEVELS.targetAddresses) ||
-    addressesOfPort(serviceLabels, port).length === 0
-  if (!endpoint || endpoint.ports.every(keep)) return task
-  return { ...task, endpoint: { ...endpoint, ports: endpoint.ports.filter(keep) } }
-}
-
-/**
- * The scheduler assigns no task to a worker that is too old for it, but the worker may have been downgraded since. Such a task gets an
- * impossible bind mount, so that the engine rejects it. The mount's path tells the user why.
- */
-function refusingIfTooOld(task: Task, featureLevel: number): Task {
-  const need = workerNeed(task)
-  if (!need || featureLevel >= need.level) return task
-  const container = task.spec.ContainerSpec
-  const Source = `/proc/upgrade-swarmd-on-this-node-for-${need.what.replaceAll(' ', '-')}`
-  const Mounts = [...(container?.Mounts ?? []), { Type: 'bind' as const, Source, Target: '/refused' }]
-  return { ...task, spec: { ...task.spec, ContainerSpec: { ...container, Mounts } } }
-}
-
-/** Every version of the worker reads the host name from the spec. The stored spec lacks it, so that it equals the service's. */
+/** The worker reads the host name from the spec. The stored spec lacks it, so that it equals the service's. */
 function withHostname(task: Task): Task {
   const { keptHostname: Hostname, spec } = task
   return Hostname ? { ...task, spec: { ...spec, ContainerSpec: { ...spec.ContainerSpec, Hostname } } } : task
 }
 
-/** The worker keeps the container and the secrets of an unknown task. An older worker could not tell the leader what has become of it. */
-function keptIfUnknown(task: Task, featureLevel: number): Task {
-  if (!isUnknown(task) || featureLevel < LEVELS.unknownTasks) return task
+/** The worker keeps the container and the secrets of an unknown task. */
+function keptIfUnknown(task: Task): Task {
+  if (!isUnknown(task)) return task
   return { ...task, desiredState: task.jobIteration === undefined ? 'running' : 'complete' }
 }
 
-/** A worker sees no services, but must tell one-shot work from a database server. An older worker ignores the mark. */
+/** A worker sees no services, but must tell one-shot work from a database server. */
 function isAwaitedWriter(view: StoreView, task: Task): boolean {
   const service = writesToMount(task) && view.get('service', task.serviceId)
   return !!service && isAwaitedToComplete(view, service.spec, task.specVersion)
@@ -175,8 +144,7 @@ function load(
       return network && { assigned: { kind: 'network', network }, version: versionOf(network) }
     }
     case 'registry-auth': {
-      // Add the base64 padding that a stored login may lack, because an old worker passes the login to its engine unchanged.
-      const auth = paddedLogin(loginOfTasks(view.get('service', key.id)))
+      const auth = loginOfTasks(view.get('service', key.id))
       return auth ? { assigned: { kind: 'registry-auth', serviceId: key.id, auth }, version: auth } : undefined
     }
   }
@@ -185,7 +153,6 @@ function load(
 export class AssignmentSet {
   readonly #nodeId: string
   readonly #secrets: Pick<DriverSecrets, 'get'>
-  readonly #featureLevel: number
   readonly #tasks = new Map<string, SentTask>()
   /** The objects that the node's tasks need, by `keyText`. */
   readonly #dependencies = new Map<string, Dependency>()
@@ -194,12 +161,10 @@ export class AssignmentSet {
   /**
    * @param secrets provides the values of secrets from drivers. A secret whose value has not arrived yet is left out; pass its task to
    *   `difference` when the value is there.
-   * @param featureLevel the feature level of the node's worker
    */
-  constructor(nodeId: string, secrets: Pick<DriverSecrets, 'get'>, featureLevel: number = LEVELS.publishAddresses) {
+  constructor(nodeId: string, secrets: Pick<DriverSecrets, 'get'>) {
     this.#nodeId = nodeId
     this.#secrets = secrets
-    this.#featureLevel = featureLevel
   }
 
   /** The complete set of the node's assignments. */
@@ -222,7 +187,7 @@ export class AssignmentSet {
       const task = view.get('task', id)
       const sent = this.#tasks.get(id)
       if (sent) released.push(...sent.needs)
-      if (task && isAssigned(task, this.#nodeId)) this.#give(view, keptIfUnknown(task, this.#featureLevel), sent, set)
+      if (task && isAssigned(task, this.#nodeId)) this.#give(view, keptIfUnknown(task), sent, set)
       else if (sent) {
         this.#tasks.delete(id)
         this.#sum = withMember(this.#sum, 0, sent.digest)
@@ -252,8 +217,7 @@ export class AssignmentSet {
 
   #give(view: StoreView, task: Task, sent: SentTask | undefined, set: Assigned[]): void {
     const { id, desiredState, meta } = task
-    const level = this.#featureLevel
-    const needs = dependencies(view, task, level).map((key) => this.#use(view, key, set))
+    const needs = dependencies(view, task).map((key) => this.#use(view, key, set))
     const added = marksOf(view, task)
     const timed = withGivenFirstStart(task)
     const { serviceLabels } = withPresentRole(view, timed)
@@ -274,8 +238,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    const given = { ...refusingIfTooOld(withoutUnsupportedPorts(withHostname(task), level), level), serviceLabels }
-    set.push({ kind: 'task', task: { ...given, ...added } })
+    set.push({ kind: 'task', task: { ...withHostname(task), serviceLabels, ...added } })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -2,10 +2,10 @@
 // encoded once. The result is the same as `encode` of the whole message.
 
 import { type AssignedKey, DISPATCHER_PROTOCOL_VERSION } from '../../api/messages/dispatcher.ts'
-import { expanded, type RecordRow, shortened } from '../../api/messages/record-rows.ts'
+import { shortened } from '../../api/messages/record-rows.ts'
 import { digestOf, type UpdateSummary } from '../../api/messages/resumption.ts'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../api/networks/data-plane.ts'
-import { decode, encodeTransient } from '../../lib/encoding/codec.ts'
+import { encodeTransient } from '../../lib/encoding/codec.ts'
 
 /**
  * An encoded value as a string with one character per byte. A `Buffer` of this small size would need twice the memory and be slower to
@@ -72,17 +72,6 @@ export interface RecordEntry {
 export function recordEntry(record: DataPlaneRecord, nodeId: string): RecordEntry {
   const bytes = encodeTransient(shortened(record))
   return { key: dataPlaneKey(record), item: itemOf(bytes), digest: digestOf(bytes), nodeId }
-}
-
-const longForms = new WeakMap<RecordEntry, Item>()
-
-/** The record encoded with its field names, for an older worker that cannot read the compact form. */
-export function inLongForm(entry: RecordEntry): Item {
-  const long =
-    longForms.get(entry) ??
-    itemOf(encodeTransient(expanded(decode(bytesOf(entry.item)) as DataPlaneRecord | RecordRow)))
-  longForms.set(entry, long)
-  return long
 }
 
 export function isSameEntry(a: RecordEntry | undefined, b: RecordEntry | undefined): boolean {

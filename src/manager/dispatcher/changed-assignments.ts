@@ -9,21 +9,12 @@ import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isStoppingWriter } from '../tasks/shared-places.ts'
 import { awaitedPredecessors } from '../tasks/waiting-successor.ts'
 
-type Assigned = Pick<Task, 'id' | 'nodeId'>
-
-/** @param isDelayed whether the task's worker must not be told yet; a new registry login is sent nevertheless */
-export function changedAssignments(
-  view: StoreView,
-  event: StoreEvent,
-  isDelayed: (task: Assigned) => boolean,
-): readonly Assigned[] {
-  if (event.objectKind === 'service') {
-    const others = [...forDependencies(view, event), ...forSpec(view, event)]
-    return [...forLogin(view, event), ...others.filter((task) => !isDelayed(task))]
-  }
+export function changedAssignments(view: StoreView, event: StoreEvent): readonly Task[] {
+  if (event.objectKind === 'service')
+    return [...forLogin(view, event), ...forDependencies(view, event), ...forSpec(view, event)]
   return [event.old, event.new]
     .flatMap((one) => (one?.kind === 'task' ? [one, ...awaitedPredecessors(view, one)] : []))
-    .filter((task) => task.nodeId && !isDelayed(task))
+    .filter((task) => task.nodeId)
 }
 
 /** An assignment has the registry login of the task's service. */

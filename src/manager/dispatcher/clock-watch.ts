@@ -1,6 +1,5 @@
 // Compares the clock of each node with the leader's, and stores a difference in the node's record.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
@@ -49,9 +48,8 @@ export class ClockWatch {
 
   /** @param wallMs what the node's clock showed when it sent the message */
   heard(nodeId: string, wallMs: number): void {
-    const { view } = this.#options
-    const node = view.get('node', nodeId)
-    if (!node || !hasFeature(view.cluster(), 'clocks')) return
+    const node = this.#options.view.get('node', nodeId)
+    if (!node) return
     this.#heard.add(nodeId)
     const reading = { aheadMs: Math.round(wallMs - this.#clock.wallMs()), atMs: this.#clock.nowMs() }
     const first = this.#readings.get(nodeId)

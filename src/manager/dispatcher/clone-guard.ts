@@ -1,7 +1,6 @@
 // Detects two machines with the same node identity, and keeps the session for the original. A clone looks like a restart or an address
 // change, except that the earlier swarmd still runs. So the leader pings both. If both answer, the one that started later is the clone.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { DISPATCHER_PROTOCOL_VERSION, SESSION_CLOSE, type WorkerMessage } from '../../api/messages/dispatcher.ts'
 import { CLONE_REPORT_MS } from '../../api/nodes/clones.ts'
 import { timesAt } from '../../api/times.ts'
@@ -29,8 +28,8 @@ export interface CloneGuardOptions {
 export interface Candidate {
   readonly nodeId: string
   readonly connection: Connection
-  /** Identifies the worker's process across its sessions. undefined for an older worker, which does not answer a `roll-call`. */
-  readonly runId: string | undefined
+  /** Identifies the worker's process across its sessions. */
+  readonly runId: string
   readonly address: string
   /** Opens the session for this worker. */
   readonly admit: () => void
@@ -87,13 +86,13 @@ export class CloneGuard {
     const { nodeId, connection, runId, address } = candidate
     const node = view.get('node', nodeId)
     if (this.#waiting.has(connection)) return
-    if (!node || runId === undefined || !hasFeature(view.cluster(), 'clones')) {
+    if (!node) {
       this.#admit(candidate)
       return
     }
     const holder = sessions.has(nodeId) ? this.#holders.get(nodeId) : undefined
     const hasMoved = node.status.address !== '' && node.status.address !== address
-    if (holder?.runId !== undefined && holder.runId !== runId) this.#call(candidate, holder)
+    if (holder && holder.runId !== runId) this.#call(candidate, holder)
     else if (holder || !hasMoved || node.status.state === 'down') this.#admit(candidate)
     else if (node.clone?.address === address) this.#refuse(candidate)
     // After an election, the original machine may be about to connect, so wait for it. A connecting manager is admitted at once, because it
@@ -130,7 +129,6 @@ export class CloneGuard {
   /** Records that a clone of the node runs at this address. */
   reported(nodeId: string, address: string): void {
     const { view, write, clock, log } = this.#options
-    if (!hasFeature(view.cluster(), 'clones')) return
     if (!this.#reportedMs.has(nodeId)) log.warn({ nodeId, address }, 'refused a clone of a node')
     const known = view.get('node', nodeId)
     // If there are several clones, the node's record keeps naming the first one until that clone is gone.

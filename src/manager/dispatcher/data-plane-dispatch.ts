@@ -1,13 +1,7 @@
 // The dispatcher's work for data planes: sends records to the nodes that need them. Before a task stops, it also makes all nodes withdraw
 // the task's end points, which means that they stop sending new connections to the task.
 
-import { type DataPlaneReport, hasFixedRanges } from '../../api/networks/data-plane.ts'
-import {
-  DEFAULT_NODE_RANGES,
-  IPV6_PREFIX_LABEL,
-  NODE_SUBNET_LABEL,
-  nodeRangesOf,
-} from '../../api/networks/node-ranges.ts'
+import type { DataPlaneReport } from '../../api/networks/data-plane.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { timesAt } from '../../api/times.ts'
 import type { Log } from '../../lib/log.ts'
@@ -29,25 +23,9 @@ import { Withdrawals } from './withdrawals.ts'
 export function withDataPath(view: StoreView, node: Node, report: DataPlaneReport | undefined): Node {
   const dataPath = report && nextDataPath(node.dataPath, report)
   if (!dataPath) return node
-  const problems = dataPath.problems.filter(({ code }) => code !== 'ROUTE_OVERLAP' && code !== OLD_PREFIX.code)
-  const { subnet, ipv6Prefix } = nodeRangesOf(view.cluster()?.spec)
-  const hasOldPrefix = hasFixedRanges(dataPath) && ipv6Prefix !== DEFAULT_NODE_RANGES.ipv6Prefix
-  const all = [...problems, ...(hasOldPrefix ? [OLD_PREFIX] : []), ...overlapProblems(view, dataPath.routes)]
-  // An older version ignores the changed node subnet, and would send encrypted packets to addresses that no other node has.
-  const isLeftBehind = hasFixedRanges(dataPath) && subnet !== DEFAULT_NODE_RANGES.subnet
-  return { ...node, dataPath: { ...dataPath, ...(isLeftBehind && CANNOT_ENCRYPT), problems: all } }
+  const own = dataPath.problems.filter(({ code }) => code !== 'ROUTE_OVERLAP')
+  return { ...node, dataPath: { ...dataPath, problems: [...own, ...overlapProblems(view, dataPath.routes)] } }
 }
-
-const OLD_PREFIX = {
-  code: 'OLD_IPV6_PREFIX',
-  message: `this version of swarmd does not know the setting ${IPV6_PREFIX_LABEL}, so published ports do not pass IPv6 between it and other nodes: upgrade it`,
-  subject: '',
-} as const
-
-const CANNOT_ENCRYPT = {
-  encryptionKeys: [],
-  encryptionProblem: `this version of swarmd does not know the setting ${NODE_SUBNET_LABEL}: upgrade it`,
-} as const
 
 /**
  * The report to store. If the data plane does not answer, only the problems are updated: its last keys and port stay,
@@ -123,10 +101,6 @@ export class DataPlaneDispatch {
   begins(session: Session): void {
     const { nodeId } = session
     this.#away.delete(nodeId)
-    if (!session.hasDataPlane) {
-      this.#withdrawals.left(nodeId)
-      return
-    }
     // While the node was away, the other nodes withdrew its draining tasks. Its own kernel may still send these tasks
     // new connections, so their withdrawals start again for this node alone.
     for (const id of this.#withdrawals.doneOn(nodeId))
@@ -182,14 +156,6 @@ export class DataPlaneDispatch {
     if (overdue) this.#log.warn({ ...overdue }, 'stopping tasks although these nodes may still send them connections')
   }
 
-  /**
-   * Whether the dispatcher must delay the task's stop request. Older workers stop a task at most a second after the request, so they get
-   * the request only when no node sends new connections to the task.
-   */
-  holdsBack(nodeId: string, taskId: string): boolean {
-    return this.#sessions.get(nodeId)?.stopsWithoutWithdrawal === true && this.#withdrawals.isOpen(taskId)
-  }
-
   observe(events: readonly StoreEvent[]): void {
     let ingress = false
     this.#gaps.observe(events)
@@ -238,9 +204,6 @@ export class DataPlaneDispatch {
 
   #withdrawn(nodeId: string, taskIds: readonly string[]): void {
     this.#log.debug({ nodeId, tasks: taskIds.length }, 'end points withdrawn on all nodes')
-    const session = this.#sessions.get(nodeId)
-    // A worker without a data plane is too old to understand `withdrawn`.
-    if (session?.hasDataPlane) session.send({ kind: 'withdrawn', taskIds })
-    if (session?.stopsWithoutWithdrawal) for (const taskId of taskIds) session.taskChanged(taskId)
+    this.#sessions.get(nodeId)?.send({ kind: 'withdrawn', taskIds })
   }
 }

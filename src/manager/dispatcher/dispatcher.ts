@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { SESSION_CLOSE, type StreamRequest, type WorkerMessage } from '../../api/messages/dispatcher.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { ManagerAddress } from '../../api/networks/manager-address.ts'
-import type { Node, Task } from '../../api/objects.ts'
+import type { Node } from '../../api/objects.ts'
 import { runsNothing } from '../../api/observe/engine-outage.ts'
 import { restMs, TIMES, timesAt } from '../../api/times.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
@@ -325,10 +325,6 @@ export class Dispatcher {
     const session = new Session({
       id: random.id(),
       nodeId,
-      featureLevel: hello.featureLevel,
-      awaitsWithdrawals: hello.awaitsWithdrawals === true,
-      takesRows: hello.takesRows === true,
-      resumes: hello.holdings !== undefined,
       // A closure would keep `hello` in memory for as long as the session lasts.
       onWithdrawn: this.#dataPlane.knows.bind(this.#dataPlane, nodeId),
       connection,
@@ -374,9 +370,9 @@ export class Dispatcher {
   #serve(session: Session, hello: Hello, remoteHost: string, isResumed: boolean): void {
     const { nodeId } = session
     this.#dataPlane.begins(session)
-    this.#sites.begins(session, hello.featureLevel)
+    this.#sites.begins(session)
     this.starts[session.sendComplete(hello.holdings)]++
-    this.#nextImages.begins(session, hello.featureLevel)
+    this.#nextImages.begins(session)
     const address = hello.address || remoteHost
     const now = formatTime(this.#clock.wallMs())
     const registered = ({ awaitedUntil: _returned, awaitedMs: _waited, ...node }: Node): Node => ({
@@ -400,7 +396,7 @@ export class Dispatcher {
     switch (message.kind) {
       case 'heartbeat':
         this.#beats(session, message, nowMs)
-        if (message.wallMs !== undefined) this.clocks.heard(nodeId, message.wallMs)
+        this.clocks.heard(nodeId, message.wallMs)
         break
       case 'leaving':
         scope.spawn('departure', () => this.#departures.leaves(session))
@@ -444,10 +440,10 @@ export class Dispatcher {
     }
   }
 
-  #beats(session: Session, { sequence, takesPace, quiet }: Heartbeat, nowMs: number): void {
+  #beats(session: Session, { sequence, quiet }: Heartbeat, nowMs: number): void {
     const isAnswered = !quiet || !session.pace?.quietMs
     if (isAnswered) {
-      session.pace = takesPace ? heartbeatPace(nowMs, this.heartbeatMs, this.#liveness.size, this.#isLarge) : undefined
+      session.pace = heartbeatPace(nowMs, this.heartbeatMs, this.#liveness.size, this.#isLarge)
       session.send({ kind: 'heartbeat-ack', sequence, ...session.pace })
     }
     const pauseMs = isAnswered ? session.pace?.nextMs : session.pace?.quietMs
@@ -474,9 +470,8 @@ export class Dispatcher {
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     this.#nextImages.observe(events)
-    const isDelayed = ({ nodeId, id }: Pick<Task, 'id' | 'nodeId'>): boolean => this.#dataPlane.holdsBack(nodeId, id)
     for (const event of events) {
-      for (const { nodeId, id } of changedAssignments(this.#view, event, isDelayed)) this.#tell(nodeId, id)
+      for (const { nodeId, id } of changedAssignments(this.#view, event)) this.#tell(nodeId, id)
       if (event.objectKind === 'task') this.#secrets.taskChanged(event.id)
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged

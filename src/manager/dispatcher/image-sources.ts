@@ -5,10 +5,10 @@ import { parseBuiltImage } from '../../api/images/built-image.ts'
 import { comesFromPeers } from '../../api/images/comes-from-peers.ts'
 import { copyName } from '../../api/images/copy-name.ts'
 import { nextImageOf } from '../../api/images/next-image.ts'
-import { hasCredentials, paddedLogin } from '../../api/images/registry-login.ts'
+import { hasCredentials } from '../../api/images/registry-login.ts'
 import type { ImageRequest } from '../../api/messages/dispatcher.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
-import type { Node, Service, Task, TaskStatus } from '../../api/objects.ts'
+import type { Node, Service, Task } from '../../api/objects.ts'
 import { powerfulLabel } from '../../api/services/container-labels.ts'
 import { pullPolicy } from '../../api/services/service-labels.ts'
 import { TASK_STATES } from '../../api/spec.ts'
@@ -71,14 +71,6 @@ export function imageSources(view: StoreView, nodeId: string, request: ImageRequ
       ? 'no manager that is up has the image'
       : 'no node that may send the image has run it for this service'
   return { kind: 'allowed', image, target, origins, absence }
-}
-
-/** Explains the error of an older worker, which cannot fetch a built image from other nodes and only reports "No such image". */
-export function explainedForOldWorker(task: Task, status: TaskStatus): TaskStatus {
-  const image = imageOf(task)
-  if (!parseBuiltImage(image) || !status.error.includes('No such image')) return status
-  const error = `No such image: ${image}: this node's swarmd is too old to get it from another node: upgrade it, or deploy again with --build`
-  return { ...status, error }
 }
 
 /** Whether `backup recover` has loaded the image for this service or its stack. It may have been loaded by hand on the lost nodes. */
@@ -222,7 +214,7 @@ function isSameOwner(one: Service, other: Service): boolean {
 
 function loginOf(service: Service): string {
   const login = loginOfTasks(service)
-  return hasCredentials(login) ? paddedLogin(login) : ''
+  return hasCredentials(login) ? login : ''
 }
 
 /** Whether the task has a container of this image. If `image` has a digest, only the digests are compared. */

@@ -1,7 +1,6 @@
 // Tells each node which images to prefetch for updates in progress. The lists of images are derived from the store, and never stored.
 
 import { isDeepStrictEqual } from 'node:util'
-import { LEVELS } from '../../api/feature-levels.ts'
 import {
   isBeingUpdated,
   type NextImage,
@@ -29,7 +28,7 @@ const GATHER_MS = 50
 
 export class NextImageDispatch {
   readonly #options: NextImageDispatchOptions
-  /** The list of images that was last sent in each session. A worker that is too old to prefetch has no entry. */
+  /** The list of images that was last sent in each session. A session that has not been served yet has no entry. */
   readonly #sent = new WeakMap<Session, readonly NextImage[]>()
   readonly #dirtyNodes = new Set<string>()
   #timer: Timer | undefined
@@ -39,8 +38,7 @@ export class NextImageDispatch {
   }
 
   /** Call this when a session begins. The worker's list of images to prefetch is empty at that point. */
-  begins(session: Session, featureLevel: number): void {
-    if (featureLevel < LEVELS.safeUpdates) return
+  begins(session: Session): void {
     this.#sent.set(session, [])
     this.#send(session)
   }

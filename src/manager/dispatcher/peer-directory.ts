@@ -1,7 +1,7 @@
 // The peer records of all nodes, and which nodes are hubs. A hub knows every node, and every node knows it. In a small cluster all nodes
 // are hubs. In a large cluster, a node that is no hub knows only the hubs and the nodes with which it shares a network.
 
-import { needsAllPeers, type Peer } from '../../api/networks/data-plane.ts'
+import type { Peer } from '../../api/networks/data-plane.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
 import type { StoreView } from '../store/types.ts'
 import { isSameEntry, type RecordEntry, recordEntry } from './assignments-frame.ts'
@@ -86,8 +86,7 @@ export class PeerDirectory {
     // A node with its own tunnel port is a hub, because every node blocks its containers from all control and tunnel ports and must know
     // them. Managers are hubs for their control ports, and because new generations of WireGuard keys spread from them.
     const hasOwnPort = peer.port !== (this.#view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)
-    const isOld = node.dataPath !== undefined && needsAllPeers(node.dataPath)
-    const isAlwaysHub = node.role === 'manager' || node.manager !== undefined || hasOwnPort || isOld
+    const isAlwaysHub = node.role === 'manager' || node.manager !== undefined || hasOwnPort
     const listed = { peer, entry: recordEntry({ kind: 'peer', peer }, nodeId), isAlwaysHub }
     this.#listed.set(nodeId, listed)
     return listed

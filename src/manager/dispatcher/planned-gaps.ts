@@ -104,7 +104,7 @@ export class PlannedGaps {
 /** Each port is released separately, so that a port which the new version no longer uses does not delay the others. */
 function holdFor(successors: readonly Task[]): ConnectionHold | undefined {
   const serving = successors.filter(getsTraffic)
-  // A worker of 0.3.0 reports no ports.
+  // A task whose ports are unknown holds no connections.
   const isAnswered = (port: number): boolean =>
     serving.some(({ status }) => status.listeningPorts?.includes(port) ?? true)
   const ordered = successors.toSorted((a, b) => dueMs(b) - dueMs(a) || compareText(a.id, b.id))

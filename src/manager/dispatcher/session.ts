@@ -1,6 +1,5 @@
 // One worker's session on the leader: decides which messages the worker gets, in which order, and when.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import {
   type Assigned,
   type AssignedKey,
@@ -18,7 +17,7 @@ import type { Connection } from '../../lib/net/connection.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { type AssignmentDifference, AssignmentSet, SentDigests } from './assignment-set.ts'
-import { encodeAssignments, type Item, inLongForm, itemOf } from './assignments-frame.ts'
+import { encodeAssignments, type Item, itemOf } from './assignments-frame.ts'
 import type { ChangedRecord, DataPlaneIndex } from './data-plane-index.ts'
 import type { DriverSecrets } from './driver-secrets.ts'
 import { NodeDataPlane, type RecordDifference } from './node-data-plane.ts'
@@ -103,17 +102,8 @@ export class Session {
   readonly #clock: Clock
   readonly #assignments: AssignmentSet
   readonly #pacer: RecordPacer
-  readonly #takesRows: boolean
-  /** Whether the worker takes data plane records; false for older workers. */
-  readonly hasDataPlane: boolean
-  /**
-   * True for an older worker, which stops a task at most a second after the request, even if other nodes still send the task new
-   * connections.
-   */
-  readonly stopsWithoutWithdrawal: boolean
-  readonly #dataPlane: NodeDataPlane | undefined
-  /** The digests that the worker has received; undefined for older workers, which cannot resume a session. */
-  readonly #sentDigests: SentDigests | undefined
+  readonly #dataPlane: NodeDataPlane
+  readonly #sentDigests = new SentDigests()
   readonly #onWithdrawn: (taskIds: readonly string[]) => void
   readonly #dirty = new Set<string>()
   /** tasks that the node must withdraw with the next message */
@@ -140,12 +130,6 @@ export class Session {
   constructor(options: {
     readonly id: string
     readonly nodeId: string
-    readonly featureLevel: number
-    /** The worker has said in `hello` that it stops a draining task only after the manager's `withdrawn`. */
-    readonly awaitsWithdrawals: boolean
-    readonly takesRows: boolean
-    /** The worker has listed in `hello` what it already has, so it understands digests. */
-    readonly resumes: boolean
     /** called when the node has confirmed that its kernel sends these tasks no new connections */
     readonly onWithdrawn: (taskIds: readonly string[]) => void
     readonly connection: Connection
@@ -161,14 +145,9 @@ export class Session {
     this.#view = options.view
     this.#clock = options.clock
     this.#pacer = options.pacer
-    this.#takesRows = options.takesRows
-    this.#assignments = new AssignmentSet(options.nodeId, options.secrets, options.featureLevel)
-    this.#sentDigests = options.resumes ? new SentDigests() : undefined
+    this.#assignments = new AssignmentSet(options.nodeId, options.secrets)
     this.#onWithdrawn = options.onWithdrawn
-    if (options.featureLevel >= LEVELS.dataPlane)
-      this.#dataPlane = new NodeDataPlane({ ...options, changed: (change) => this.#recordChanged(change) })
-    this.hasDataPlane = this.#dataPlane !== undefined
-    this.stopsWithoutWithdrawal = this.#dataPlane !== undefined && !options.awaitsWithdrawals
+    this.#dataPlane = new NodeDataPlane({ ...options, changed: (change) => this.#recordChanged(change) })
   }
 
   /** The worker's kernel has applied all messages up to `sequence`. */
@@ -205,15 +184,15 @@ export class Session {
     // carry still have to be confirmed.
     for (const { withdraws } of this.#waiting) for (const id of withdraws) this.#withdrawing.add(id)
     this.#waiting = []
-    this.#dataPlane?.begin()
+    this.#dataPlane.begin()
     const { set } = this.#assignments.complete(this.#view)
     const statuses = this.#assignments.statusDigest(this.#view)
-    const kept = this.#sentDigests?.begin(this.#digests(), holdings, statuses) ?? new Set<string>()
-    const records = this.#dataPlane?.complete(kept)
+    const kept = this.#sentDigests.begin(this.#digests(), holdings, statuses)
+    const records = this.#dataPlane.complete(kept)
     const objects = kept.has(OBJECTS) ? [] : set
     this.#sendAll(records, objects, [], kept)
     if (kept.size === 0) return 'all'
-    return objects.length + (records?.set.length ?? 0) > 0 ? 'part' : 'nothing'
+    return objects.length + records.set.length > 0 ? 'part' : 'nothing'
   }
 
   /** A task of this node has changed. All changes of one turn of the event loop are sent together. */
@@ -224,7 +203,7 @@ export class Session {
 
   /** The ingress network, which every node uses, was added, replaced or removed. */
   ingressChanged(): void {
-    if (this.#dataPlane) this.#flushSoon()
+    this.#flushSoon()
   }
 
   /** @param manager the manager to which the worker opens the stream; this manager by default */
@@ -246,7 +225,7 @@ export class Session {
     this.#paceTimer?.cancel()
     this.#pacer.cancel(this.#handleChangedTasks)
     this.#waiting = []
-    this.#dataPlane?.close()
+    this.#dataPlane.close()
   }
 
   #recordChanged({ reach, isUrgent }: ChangedRecord): void {
@@ -277,7 +256,7 @@ export class Session {
     if (this.#dirty.size === 0) return
     const objects = this.#takeObjects()
     if (objects.set.length + objects.removed.length > 0) this.#sendChanges(objects)
-    else if (this.#dataPlane) this.#pacer.ask(this.#flush, Number.NEGATIVE_INFINITY)
+    else this.#pacer.ask(this.#flush, Number.NEGATIVE_INFINITY)
   }
 
   readonly #flush = (): void => this.#sendChanges(this.#takeObjects())
@@ -285,7 +264,7 @@ export class Session {
   #takeObjects(): AssignmentDifference {
     const tasks = [...this.#dirty]
     this.#dirty.clear()
-    this.#dataPlane?.tasksChanged(tasks)
+    this.#dataPlane.tasksChanged(tasks)
     return this.#assignments.difference(this.#view, tasks)
   }
 
@@ -293,12 +272,11 @@ export class Session {
     this.#nextFlush?.timer?.cancel()
     this.#nextFlush = undefined
     this.#pacer.cancel(this.#flush)
-    this.#sendAll(this.#dataPlane?.difference(), set, removed, undefined)
+    this.#sendAll(this.#dataPlane.difference(), set, removed, undefined)
   }
 
   #digests(): ReadonlyMap<string, number> {
-    const digests = this.#dataPlane?.digests() ?? new Map<string, number>()
-    return digests.set(OBJECTS, this.#assignments.digest(this.#view))
+    return this.#dataPlane.digests().set(OBJECTS, this.#assignments.digest(this.#view))
   }
 
   /**
@@ -306,24 +284,23 @@ export class Session {
    *   already has them.
    */
   #sendAll(
-    records: RecordDifference | undefined,
+    records: RecordDifference,
     objects: readonly Assigned[],
     removed: readonly AssignedKey[],
     kept: ReadonlySet<string> | undefined,
   ): void {
     const complete = kept !== undefined
-    if (records && records.set.length + records.removed.length > 0) this.#recordsSentMs = this.#clock.nowMs()
-    const items = records?.set.map((entry) => (this.#takesRows ? entry.item : inLongForm(entry))) ?? []
+    if (records.set.length + records.removed.length > 0) this.#recordsSentMs = this.#clock.nowMs()
     const parts = inParts([
-      ...items.map((item): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
+      ...records.set.map(({ item }): Piece => ({ item, weight: SMALL_WEIGHT, isRecord: true })),
       ...objects.map((object): Piece => ({ object, weight: OBJECT_WEIGHT, isRecord: false })),
-      ...(records?.removed ?? []).map((key): Piece => ({ key, weight: SMALL_WEIGHT, isRecord: true })),
+      ...records.removed.map((key): Piece => ({ key, weight: SMALL_WEIGHT, isRecord: true })),
       ...removed.map((key): Piece => ({ key, weight: SMALL_WEIGHT, isRecord: false })),
     ])
     if (parts.length === 0 && complete) parts.push([])
     for (const [at, pieces] of parts.entries()) {
       const more = at + 1 < parts.length
-      const digests = more ? undefined : this.#sentDigests?.take(this.#digests())
+      const digests = more ? undefined : this.#sentDigests.take(this.#digests())
       const summary = digests && { digests, ...(kept && { kept: [...kept] }) }
       this.#waiting.push({ pieces, complete: complete && at === 0, more, withdraws: [], summary })
     }

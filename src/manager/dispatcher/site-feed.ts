@@ -7,8 +7,7 @@ import type { RoutePortsOf } from './data-plane-records.ts'
 import type { Session } from './session.ts'
 
 export interface SiteFeed {
-  /** @param featureLevel the feature level of the session's worker */
-  begins(session: Session, featureLevel: number): void
+  begins(session: Session): void
   observe(events: readonly StoreEvent[]): void
   readonly routePortsOf: RoutePortsOf
   /** Call this when this manager stops being the leader. */

@@ -1,13 +1,9 @@
 // Writes the task statuses that a worker reports into the store.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import type { WorkerMessage } from '../../api/messages/dispatcher.ts'
 import { errorCode } from '../../lib/errors.ts'
 import type { LoopOptions } from '../loop/loop-options.ts'
-import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
 import type { Change } from '../store/types.ts'
-import { explainedForOldWorker } from './image-sources.ts'
-import { withoutEarlyRunning } from './older-early-check.ts'
 import type { Session } from './session.ts'
 
 const CHANGES_PER_TRANSACTION = 100
@@ -21,15 +17,9 @@ export async function storeStatuses(
   session: Pick<Session, 'nodeId' | 'send'>,
   message: Extract<WorkerMessage, { kind: 'status' }>,
 ): Promise<void> {
-  const level = view.get('node', session.nodeId)?.olderLevel ?? OWN_FEATURE_LEVEL
-  const changes = message.updates.flatMap(({ taskId, status }): readonly Change[] => {
-    const task = view.get('task', taskId)
-    if (task?.nodeId !== session.nodeId) return []
-    const told = level < LEVELS.builtImages ? explainedForOldWorker(task, status) : status
-    return [
-      { kind: 'task-status', taskId, status: level < LEVELS.earlyTraffic ? withoutEarlyRunning(task, told) : told },
-    ]
-  })
+  const changes = message.updates
+    .filter(({ taskId }) => view.get('task', taskId)?.nodeId === session.nodeId)
+    .map(({ taskId, status }): Change => ({ kind: 'task-status', taskId, status }))
   const parts: Change[][] = []
   for (let at = 0; at < changes.length; at += CHANGES_PER_TRANSACTION) {
     parts.push(changes.slice(at, at + CHANGES_PER_TRANSACTION))

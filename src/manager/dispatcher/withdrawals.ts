@@ -54,10 +54,6 @@ export class Withdrawals {
     if (waiting.size === 0) this.#finish([task.id])
   }
 
-  isOpen(taskId: string): boolean {
-    return this.#open.has(taskId)
-  }
-
   /** The node has confirmed that it has withdrawn these tasks. */
   acknowledged(nodeId: string, taskIds: Iterable<string>): void {
     this.#silent.delete(nodeId)

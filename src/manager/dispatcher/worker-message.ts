@@ -363,11 +363,9 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
         previousSessionId: text(message.previousSessionId, 'previousSessionId'),
         featureLevel: number(message.featureLevel, 'featureLevel'),
         ...(message.dataPath !== undefined && { dataPath: parseDataPath(message.dataPath) }),
-        ...(message.awaitsWithdrawals === true && { awaitsWithdrawals: true }),
-        ...(message.takesRows === true && { takesRows: true }),
-        ...(message.holdings !== undefined && { holdings: parseHoldings(message.holdings) }),
+        holdings: parseHoldings(message.holdings),
         ...(message.mayWait === true && { mayWait: true }),
-        ...(message.runId !== undefined && { runId: text(message.runId, 'runId').slice(0, MAX_ID) }),
+        runId: text(message.runId, 'runId').slice(0, MAX_ID),
       }
     case 'present':
       return { kind: 'present', call: number(message.call, 'call'), runsMs: number(message.runsMs, 'runsMs') }
@@ -381,9 +379,8 @@ export function parseWorkerMessage(bytes: Uint8Array): WorkerMessage {
       return {
         kind: 'heartbeat',
         sequence: number(message.sequence, 'sequence'),
-        takesPace: message.takesPace === true,
         quiet: message.quiet === true,
-        ...(message.wallMs !== undefined && { wallMs: number(message.wallMs, 'wallMs') }),
+        wallMs: number(message.wallMs, 'wallMs'),
       }
     case 'status': {
       if (!Array.isArray(message.updates) || message.updates.length > MAX_STATUS_UPDATES) throw malformed('updates')

@@ -38,7 +38,7 @@ interface Detour {
 
 export class Links {
   readonly #options: LinksOptions
-  /** The pairs of nodes whose last transfer passed through the leader, by `keyOf`. */
+  /** The pairs of nodes whose last transfer passed through the leader, by `pairKey`. */
   readonly #detours = new Map<string, Detour>()
 
   constructor(options: LinksOptions) {
@@ -60,13 +60,13 @@ export class Links {
     if (port === 'off') return work({ detour: `${CLUSTER.transferPort.label} is off` }, signal)
     const [one, other] = nodeIds.map((id) => view.get('node', id))
     if (!one || !other) throw new CodedError('NODE_UNREACHABLE', 'a node has left the cluster', { retryable: true })
-    let detour = this.#detours.get(keyOf(nodeIds))
+    let detour = this.#detours.get(pairKey(nodeIds))
     if (detour?.circumstances !== this.#linkConditions(nodeIds) || detour.avoidUntilMs <= clock.nowMs()) {
       let isLinked = false
       try {
         return await this.#linked([one, other], port, signal, (way, linked) => {
           isLinked = true
-          this.#detours.delete(keyOf(nodeIds))
+          this.#detours.delete(pairKey(nodeIds))
           return work(way, linked)
         })
       } catch (error) {
@@ -103,7 +103,7 @@ export class Links {
 
   #remember(nodeIds: readonly string[], error: unknown): Detour {
     const { clock, log } = this.#options
-    const [key, code] = [keyOf(nodeIds), errorCode(error)]
+    const [key, code] = [pairKey(nodeIds), errorCode(error)]
     const reason = reasonOf(error)
     const avoidUntilMs = code === NO_CONNECTION || code === LINK_BROKEN ? clock.nowMs() + AVOID_MS : 0
     const detour: Detour = { nodeIds, reason, circumstances: this.#linkConditions(nodeIds), avoidUntilMs }
@@ -155,11 +155,10 @@ async function watched<T>(
 }
 
 function reasonOf(error: unknown): string {
-  if (errorCode(error) === 'STREAM_UNKNOWN') return 'the swarmd of a node is too old for a direct connection'
   return errorCode(error) === LINK_BROKEN ? `the direct connection broke: ${errorMessage(error)}` : errorMessage(error)
 }
 
-function keyOf(nodeIds: readonly string[]): string {
+function pairKey(nodeIds: readonly string[]): string {
   return nodeIds.toSorted().join()
 }
 

@@ -14,7 +14,7 @@ import type { NodeInfo } from './node-info.ts'
 /** How long a task waits for a node's first report on a path. The node then counts as one that cannot tell. */
 const REPORT_WITHIN_MS = 3000
 
-/** A node passes unless it has reported a source as missing, so an older worker gets such tasks as before. */
+/** A node passes unless it has reported a source as missing. */
 export function bindSourceFilter(task: Task): SharedFilter | undefined {
   const paths = requiredPaths(task)
   if (paths.length === 0) return undefined

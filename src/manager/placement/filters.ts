@@ -12,7 +12,6 @@ import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from '../tasks/architecture.ts'
 import { nodeMeets, taskConstraints, unmetConstraint } from '../tasks/constraint.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
-import { workerNeed } from '../tasks/worker-needs.ts'
 import { bindHomeFilter } from './bind-home-filter.ts'
 import { bindSourceFilter } from './bind-source-filter.ts'
 import { databaseFilter } from './database-filter.ts'
@@ -223,18 +222,6 @@ function encryption(task: Task, isEncrypted: (networkId: string) => boolean): Sh
   }
 }
 
-function version(task: Task): SharedFilter | undefined {
-  const need = workerNeed(task)
-  if (!need) return undefined
-  return {
-    check: ({ node }) => (node.olderLevel ?? need.level) >= need.level,
-    asks: need.level,
-    ...onNodes(`swarmd too old for ${need.what}`),
-    detail: ({ node }) => `it has feature level ${node.olderLevel} and needs ${need.level}: upgrade its swarmd`,
-    dependsOnTasks: false,
-  }
-}
-
 /**
  * The filters for a task, adjusted for its slot: the slot's current node passes despite disk pressure, and resources that the task can take
  * over from earlier tasks of the slot count as free.
@@ -268,7 +255,6 @@ export function filtersFor(
     networks(task),
     ingress(task),
     encryption(task, isEncrypted),
-    version(task),
     bindSourceFilter(task),
   ]
   return [ready, diskPressure, ...optional.filter((filter) => filter !== undefined)]

@@ -1,7 +1,6 @@
 // Tracks which nodes have rejected a service's spec. The scheduler chooses them only if no other node fits. The task history may be too
 // short to show this, so each task passes the list on to the next task of its slot.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
 import { isOlder, newest } from '../tasks/slots.ts'
@@ -48,7 +47,6 @@ export function rejectionsOf(view: StoreView, { serviceId, specVersion }: Task):
 export function withRejections(view: StoreView, task: Task): Task {
   const last = task.nodeId === '' ? newest(view.tasksOfSlot(task.serviceId, task.slot)) : undefined
   if (last?.specVersion !== task.specVersion || !(last.rejections || isRejected(last))) return task
-  if (!hasFeature(view.cluster(), 'safeUpdates')) return task
   const known = rejectionsOf(view, task)
   const own = last.rejections && last.rejections.since >= known.since ? last.rejections : undefined
   const latest = isRejected(last) ? [last.nodeId] : []

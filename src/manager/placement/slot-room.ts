@@ -1,7 +1,6 @@
 // The resources that one slot uses on a node. A successor that starts only after its predecessor has ended reuses its resources, so the two
 // tasks together reserve only as much as the larger of them.
 
-import { hasFeature } from '../../api/feature-levels.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import { compareTaskStates, isToRun } from '../../api/spec.ts'
@@ -62,7 +61,7 @@ export function awaitsSharedResources({ sharesRoom, desiredState, status }: Task
  * start-first service, a task may only be waiting for its restart delay, and then runs beside the old task.
  */
 export function startsAfterOthers(view: StoreView, task: Task): boolean {
-  if (task.desiredState !== 'ready' || !hasFeature(view.cluster(), 'safeUpdates')) return false
+  if (task.desiredState !== 'ready') return false
   if (task.followsPredecessor) return true
   const service = view.get('service', task.serviceId)
   const stays = (other: Task): boolean => other.id !== task.id && isLive(other) && occupiesNode(other)

@@ -1,10 +1,7 @@
 // Sends the sites, with their private keys, to the nodes that run the HTTP proxy and to no others: all sites first, then only changes.
 
 import { isDeepStrictEqual } from 'node:util'
-import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
-import { withClosedAllowLists } from '../../api/http/blind-site.ts'
-import { olderSite } from '../../api/http/older-site.ts'
-import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, proxySettings } from '../../api/http/proxy-settings.ts'
+import { DEFAULT_PROXY_SETTINGS, proxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import type { Task } from '../../api/objects.ts'
@@ -28,8 +25,8 @@ const SITES_PER_MESSAGE = 100
 
 export class SiteDispatch implements SiteFeed {
   readonly #options: SiteFeedOptions
-  /** The sessions whose workers are new enough to run a proxy, each with its worker's feature level. */
-  readonly #capable = new WeakMap<Session, number>()
+  /** the sessions for which `begins` was called */
+  readonly #served = new WeakSet<Session>()
   /** the sessions that have received all of `#sites`, and now need only changes */
   #current = new WeakSet<Session>()
   readonly #sites = new Map<string, { readonly site: Site; readonly json: string }>()
@@ -41,8 +38,8 @@ export class SiteDispatch implements SiteFeed {
     this.#options = options
   }
 
-  begins(session: Session, featureLevel: number): void {
-    if (featureLevel >= LEVELS.http) this.#capable.set(session, featureLevel)
+  begins(session: Session): void {
+    this.#served.add(session)
     this.#flushSoon()
   }
 
@@ -75,11 +72,11 @@ export class SiteDispatch implements SiteFeed {
     const nodes = new Set(tasks.filter(hasEndpoints).map(({ nodeId }) => nodeId))
     const change = this.#refresh()
     const settings = proxySettings(view.cluster()?.spec)
-    // If the proxy settings have changed, send all sites again: the form in which an older worker gets them depends on the settings.
+    // If the proxy settings have changed, every proxy needs a message, even if no site has changed.
     if (!isDeepStrictEqual(settings, this.#settings)) this.#current = new WeakSet()
     this.#settings = settings
     for (const session of sessions.values()) {
-      if (!nodes.has(session.nodeId) || !this.#capable.has(session)) this.#current.delete(session)
+      if (!nodes.has(session.nodeId) || !this.#served.has(session)) this.#current.delete(session)
       else if (!this.#current.has(session)) {
         this.#current.add(session)
         this.#send(session, { set: [...this.#sites.values()].map(({ site }) => site), removed: [] }, true)
@@ -95,9 +92,7 @@ export class SiteDispatch implements SiteFeed {
     for (const host of removed) this.#sites.delete(host)
     const set: Site[] = []
     for (const [host, routes] of table) {
-      const whole = siteOf(view, host, routes)
-      // Until all managers are upgraded, send only what an older leader would send, so that routes do not change with the leader.
-      const site = whole && !hasFeature(view.cluster(), 'routeSteps') ? olderSite(whole) : whole
+      const site = siteOf(view, host, routes)
       const json = JSON.stringify(site)
       if (!site || json === this.#sites.get(host)?.json) continue
       this.#sites.set(host, { site, json })
@@ -111,17 +106,12 @@ export class SiteDispatch implements SiteFeed {
   }
 
   #send(session: Session, { set, removed }: Pick<SitesMessage, 'set' | 'removed'>, complete: boolean): void {
-    const isOlder = (this.#capable.get(session) ?? 0) < LEVELS.routeSteps
     for (let at = 0; at === 0 || at < set.length; at += SITES_PER_MESSAGE) {
       session.send({
         kind: 'sites',
         complete: complete && at === 0,
         more: at + SITES_PER_MESSAGE < set.length,
-        set: set
-          .slice(at, at + SITES_PER_MESSAGE)
-          .map((site) =>
-            isOlder ? olderSite(hasUpstreamProxy(this.#settings) ? withClosedAllowLists(site) : site) : site,
-          ),
+        set: set.slice(at, at + SITES_PER_MESSAGE),
         removed: at === 0 ? removed : [],
         thumbprint: this.#thumbprint,
         settings: this.#settings,

@@ -1,6 +1,5 @@
-// Asks nodes for their usage. A node that is down, silent or too old is left out, and delays the answer only a little.
+// Asks nodes for their usage. A node that is down or silent is left out, and delays the answer only a little.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import { LIMITS } from '../../api/limits.ts'
 import type { Node } from '../../api/objects.ts'
 import { USAGE_FIELDS, type UsageValues } from '../../api/observe/usage.ts'
@@ -19,12 +18,6 @@ export const NODE_MS = 3_000
 /** After this time, no further node is asked. */
 export const ASKING_MS = 7_000
 
-const TOO_OLD = 'its swarmd is too old to measure usage'
-const REASONS: Readonly<Record<string, string>> = {
-  NODE_UNREACHABLE: 'it is not connected to the leader',
-  STREAM_UNKNOWN: TOO_OLD,
-}
-
 export async function collectUsage(
   { asked, query }: UsagePlan,
   options: { readonly open: OpenUsage; readonly clock: Clock; readonly signal: AbortSignal },
@@ -34,7 +27,6 @@ export async function collectUsage(
   const answers = new Map<string, UsageReport | string>()
   const ask = async (node: Node): Promise<UsageReport | string> => {
     if (node.status.state === 'down') return 'it is down'
-    if ((node.olderLevel ?? Infinity) < LEVELS.notifications) return TOO_OLD
     if (signal.aborted || clock.nowMs() >= endMs) return 'it was not asked, because other nodes took too long'
     const late = new AbortController()
     const timer = clock.setTimer(NODE_MS, () => late.abort())
@@ -43,7 +35,7 @@ export async function collectUsage(
       if (late.signal.aborted) return `it did not answer within ${NODE_MS / 1e3} s`
       return bytes.length < LIMITS.usageReportBytes ? reportOf(bytes) : 'its answer is too large: name fewer services'
     } catch (error) {
-      return REASONS[errorCode(error) ?? ''] ?? errorMessage(error)
+      return errorCode(error) === 'NODE_UNREACHABLE' ? 'it is not connected to the leader' : errorMessage(error)
     } finally {
       timer.cancel()
     }

@@ -53,7 +53,7 @@ export interface DrainOptions {
   /** A task counts as idle after this time without a packet. */
   readonly quietMs: number
   readonly maxMs: number
-  /** A client that has taken none of its data for this long no longer counts. undefined, or an older swarmd-net: it counts until `maxMs`. */
+  /** A client that has taken none of its data for this long no longer counts. undefined: it counts until `maxMs`. */
   readonly pauseMaxMs?: number
 }
 

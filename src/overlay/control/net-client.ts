@@ -166,7 +166,7 @@ export class NetClient implements DataPlane, WitnessControl {
 
   /**
    * Unlike the other calls, this one does not start swarmd-net.
-   * @throws {CodedError} DATA_PLANE_DOWN if swarmd-net is not running; NO_METHOD if its version is too old
+   * @throws {CodedError} DATA_PLANE_DOWN if swarmd-net is not running; NO_METHOD from the swarmd-net of an early version, until it is replaced
    */
   statistics(kernel: boolean, signal: AbortSignal): Promise<DataPlaneStatistics> {
     return callControl(this.#options.socketPath, 'Statistics', { kernel }, signal)
@@ -189,7 +189,7 @@ export class NetClient implements DataPlane, WitnessControl {
     return readEndedTasks(this.#options.stateDirectory)
   }
 
-  /** Calls swarmd-net with a short timeout. Returns `undefined` if swarmd-net is not running, hangs, or is too old to know the call. */
+  /** Calls swarmd-net with a short timeout. Returns `undefined` if swarmd-net is not running, hangs, or is an early version's that is not replaced yet. */
   async #callBriefly<Name extends 'Witness' | 'DismissWitness'>(
     name: Name,
     request: ControlCalls[Name]['request'],

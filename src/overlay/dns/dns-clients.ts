@@ -126,8 +126,10 @@ function clientOf(
   const container = attachments.map(({ endpointId }) => names.containerOf(endpointId)).find(Boolean)
   const isGateway = ({ networkId }: LocalAttachment) =>
     networkId === EGRESS_NETWORK_ID || networks.get(networkId)?.ingress === true
-  const nameOf = ({ networkId }: LocalAttachment) => networks.get(networkId)?.name ?? ''
-  const overlays = attachments.filter((local) => !isGateway(local)).sort((a, b) => compareText(nameOf(a), nameOf(b)))
+  const networkName = ({ networkId }: LocalAttachment) => networks.get(networkId)?.name ?? ''
+  const overlays = attachments
+    .filter((local) => !isGateway(local))
+    .sort((a, b) => compareText(networkName(a), networkName(b)))
   const others = (container?.attachments ?? [])
     .filter(({ kind }) => kind !== 'cluster')
     .sort((a, b) => compareText(a.networkName, b.networkName))

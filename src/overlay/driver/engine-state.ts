@@ -36,7 +36,7 @@ interface Saved {
   readonly format: number
   readonly networks: readonly EngineNetwork[]
   readonly location?: EngineLocation | undefined
-  /** Only files of older versions have `endpoints` and `egress` here; now they are in SavedContainers. */
+  /** Only files that early versions have stored have `endpoints` and `egress` here; now they are in SavedContainers. */
   readonly endpoints?: readonly EngineEndpoint[]
   readonly egress?: readonly string[]
 }

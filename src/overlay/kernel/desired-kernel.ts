@@ -181,7 +181,7 @@ export class DesiredKernel {
   #everything(): readonly DataPlaneKey[] {
     const { peers, networks, endpoints, services } = this.#state
     // `#keysOf` misses removed records that had no kernel entry, so the keys of `#numbers` and `#groupsOf` are added below.
-    const known = [...this.#keysOf.keys()].flatMap((subject) => keyOf(subject) ?? [])
+    const known = [...this.#keysOf.keys()].flatMap((subject) => recordKey(subject) ?? [])
     return [
       ...known,
       ...[...this.#numbers.keys(), ...peers.keys()].map((id) => ({ kind: 'peer', id }) as const),
@@ -235,7 +235,7 @@ export class DesiredKernel {
   }
 
   #derive(subject: string): void {
-    const key = keyOf(subject)
+    const key = recordKey(subject)
     if (!key) return
     this.#put(subject, this.#entriesOf(key))
   }
@@ -328,7 +328,7 @@ export class DesiredKernel {
   }
 }
 
-function keyOf(subject: string): DataPlaneKey | undefined {
+function recordKey(subject: string): DataPlaneKey | undefined {
   const slash = subject.indexOf('/')
   const kind = subject.slice(0, slash)
   const id = subject.slice(slash + 1)

@@ -21,12 +21,7 @@ import { type KernelEntry, LOCAL_TABLE, OUTSIDE_TABLE } from './entry.ts'
  */
 export const UNMARKED_PRIORITY = 9999
 
-/**
- * These rules replace the kernel's first rule, which would keep the address of each overlay's gateway for this node.
- *
- * After a downgrade, a release without them empties OUTSIDE_TABLE, deletes the rules that test a mark, and leaves the others. So the rule
- * for LOCAL_TABLE must test no mark. And each rule that does must name a table by its number, even the `goto`, or that deletion fails.
- */
+/** These rules replace the kernel's first rule, which would keep the address of each overlay's gateway for this node. */
 export function outsideRules(family: IpFamily): readonly KernelEntry[] {
   const rule = { kind: 'rule', family, mark: 0, mask: 0, table: OUTSIDE_TABLE } as const
   return [

@@ -131,8 +131,8 @@ export class PathWatch {
   contactWith({ number, answersProbes, mayAnswerProbes }: Peer): Contact | undefined {
     if (!(answersProbes || mayAnswerProbes) || !gatewayNetwork(this.#options.state().networks.values()))
       return undefined
-    const plain = this.#watched.get(keyOf(number, false))?.contact ?? 'unsure'
-    const encrypted = this.#watched.get(keyOf(number, true))?.contact ?? plain
+    const plain = this.#watched.get(pathKey(number, false))?.contact ?? 'unsure'
+    const encrypted = this.#watched.get(pathKey(number, true))?.contact ?? plain
     if (plain === encrypted) return plain
     return [plain, encrypted].every((one) => one === 'silent' || one === 'long-silent') ? 'silent' : 'unsure'
   }
@@ -143,7 +143,7 @@ export class PathWatch {
     for (const { nodeId, taskIds } of earlier.deadTasks) this.#deadOfPeers.set(nodeId, taskIds)
     this.#derivePaths()
     for (const { nodeId, encrypted, carriedBytes: bytes, reportedMtu } of earlier.paths) {
-      const watched = this.#watched.get(keyOf(state().peers.get(nodeId)?.number ?? 0, encrypted))
+      const watched = this.#watched.get(pathKey(state().peers.get(nodeId)?.number ?? 0, encrypted))
       if (!watched) continue
       Object.assign(watched, { verdict: brokenAt(bytes), steadySinceMs: clock.nowMs(), reportedMtu })
       this.#broken.add(watched)
@@ -164,7 +164,7 @@ export class PathWatch {
 
   /** Tells a silent peer about these connections of its tasks when it answers again. */
   tellEnded(nodeNumber: number, connections: readonly Connection[]): void {
-    const watched = this.#watched.get(keyOf(nodeNumber, false))
+    const watched = this.#watched.get(pathKey(nodeNumber, false))
     if (!watched) return
     watched.ended ??= new EndedConnections()
     watched.ended.add(connections)
@@ -305,7 +305,7 @@ export class PathWatch {
   }
 
   #onEcho({ nodeNumber, encrypted, bytes }: Echo): void {
-    const watched = this.#watched.get(keyOf(nodeNumber, encrypted))
+    const watched = this.#watched.get(pathKey(nodeNumber, encrypted))
     const largest = watched && this.#open.get(watched)
     if (!watched || largest === undefined) return
     if (bytes < watched.path.mtu) {
@@ -326,7 +326,7 @@ export class PathWatch {
     if (ended) this.#options.onEndedByPeer(ended)
     if (deadTaskIds.length > 0) this.#deadOfPeers.set(nodeId, deadTaskIds)
     else this.#deadOfPeers.delete(nodeId)
-    for (const key of suspects.flatMap((number) => [keyOf(number, false), keyOf(number, true)])) {
+    for (const key of suspects.flatMap((number) => [pathKey(number, false), pathKey(number, true)])) {
       const watched = this.#watched.get(key)
       if (watched && !watched.verdict.isBroken && !this.#open.has(watched)) this.#inDoubt.add(watched)
     }
@@ -351,7 +351,7 @@ export class PathWatch {
     this.#watched = new Map()
     this.#peers = pathsOf(state).map((paths) =>
       paths.map((path) => {
-        const key = keyOf(path.peer.number, path.encrypted)
+        const key = pathKey(path.peer.number, path.encrypted)
         const known = before.get(key)
         const isSame = known?.path.peer.nodeId === path.peer.nodeId
         const watched: Watched = isSame
@@ -377,7 +377,7 @@ export class PathWatch {
     )
     for (const gone of before.values()) for (const all of [this.#open, this.#inDoubt, this.#broken]) all.delete(gone)
     for (const nodeId of this.#deadOfPeers.keys())
-      if (!this.#watched.has(keyOf(state.peers.get(nodeId)?.number ?? 0, false))) this.#deadOfPeers.delete(nodeId)
+      if (!this.#watched.has(pathKey(state.peers.get(nodeId)?.number ?? 0, false))) this.#deadOfPeers.delete(nodeId)
     for (const nodeId of this.#goneForPeers.keys()) if (!state.peers.has(nodeId)) this.#goneForPeers.delete(nodeId)
     this.#servingByNode = servingTasksOf(state)
     this.#ownAttached = attachedTasksOf(state, this.#options.locals())
@@ -402,7 +402,7 @@ export class PathWatch {
   }
 }
 
-function keyOf(nodeNumber: number, encrypted: boolean): string {
+function pathKey(nodeNumber: number, encrypted: boolean): string {
   return `${nodeNumber} ${encrypted}`
 }
 

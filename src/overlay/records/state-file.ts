@@ -17,7 +17,7 @@ const REWRITE_MIN_BYTES = 1024 * 1024
 
 interface Header {
   readonly format: number
-  /** Number of lines that the last rewrite wrote after this header; absent in files of older versions. */
+  /** Number of lines that the last rewrite wrote after this header; absent in files that early versions have stored. */
   readonly lines?: number
 }
 

@@ -36,7 +36,7 @@ export class WitnessLink {
   #heard = new AbortController()
   #leader: ManagerAddress | undefined
   #failures = 0
-  /** Set if the leader has refused the witness, because the leader's version is too old or this node was removed. */
+  /** Set if the leader has refused the witness, for example because this node was removed. */
   #isRefused = false
 
   constructor(options: WitnessLinkOptions) {

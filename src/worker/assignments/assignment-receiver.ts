@@ -26,8 +26,6 @@ export interface AssignmentReceiverOptions {
   readonly resumeRecords: Pick<ResumeRecords, 'assignmentsReceived'>
   readonly contact: LeaderContact
   readonly log: Log
-  /** Whether the session's manager sends data plane records. An older manager sends none. */
-  readonly sendsRecords: () => boolean
   /** Called when the worker knows all of its tasks. */
   readonly onComplete: () => void
 }
@@ -55,7 +53,7 @@ export class AssignmentReceiver {
   }
 
   receive(message: AssignmentsMessage, session: Session): void {
-    const { assignments, tasks, link, statuses, writer, log, sendsRecords, onComplete } = this.#options
+    const { assignments, tasks, link, statuses, writer, log, onComplete } = this.#options
     const change = assignments.apply(message)
     if (change === 'more') return
     if (change === 'gap') {
@@ -85,8 +83,7 @@ export class AssignmentReceiver {
     // Tasks may be waiting for a secret, config or registry login. No task waits for a network: it arrives with the first task on it.
     if (change.set.some(({ kind }) => kind !== 'task' && kind !== 'network')) tasks.pokeAll()
     // The data plane gets its records after the task manager has got the tasks, because the tasks decide which addresses are still in use.
-    // An older manager sends no records; the data plane then keeps the records that it has.
-    if (sendsRecords()) link.accept({ ...change, ...change.records }, message.sequence)
+    link.accept({ ...change, ...change.records }, message.sequence)
     if (!message.quiet) link.answer()
     if (!change.complete) return
     this.#helloAnswered()

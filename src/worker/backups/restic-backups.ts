@@ -109,8 +109,6 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       drop: ({ source }) => copies.drop(source.name),
     }
     const stored = await storeTogether(trees, { copier, clock: this.#clock, signal })
-    const failed = stored.snapshots.find((one) => 'failure' in one)
-    if (failed && !command.takesFailures) throw repositoryError('SNAPSHOT_INCOMPLETE', failed.failure)
     const times = { pauseMs: stored.pauseMs, tookMs: Math.round(this.#clock.nowMs() - startMs) }
     this.#log.info({ volumes: volumes.map(({ source }) => source.name), ...times }, 'volumes read and stored')
     return stored

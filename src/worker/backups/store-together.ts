@@ -28,7 +28,7 @@ export interface Reading {
 export interface TreeSnapshot extends StoredSnapshot {
   /** why the snapshot lacks a file; only a marked one can */
   readonly gap?: Error | undefined
-  /** Older managers do not see a draft, so it cannot serve as the marked snapshot that a user may restore. */
+  /** A draft is dated 1970, and does not serve as the marked snapshot that a user may restore. */
   readonly isDraft?: boolean
   /** Makes a snapshot without the mark from this one. @throws {CodedError} REPOSITORY_LOCKED */
   unmark(): Promise<StoredSnapshot>

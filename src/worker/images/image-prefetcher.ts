@@ -46,7 +46,7 @@ export class ImagePrefetcher {
 
   /** Sets the images to prefetch, replacing the previous list. Cancels the fetches of images that are no longer listed. */
   set(commands: readonly NextImage[]): void {
-    const wanted = new Map(commands.map((command) => [keyOf(command), command]))
+    const wanted = new Map(commands.map((command) => [fetchKey(command), command]))
     for (const [key, { abort }] of this.#fetches) {
       if (wanted.has(key)) continue
       abort.abort()
@@ -98,6 +98,6 @@ export class ImagePrefetcher {
   }
 }
 
-function keyOf({ serviceId, image, registryAuth, policy, replicas }: NextImage): string {
+function fetchKey({ serviceId, image, registryAuth, policy, replicas }: NextImage): string {
   return [serviceId, image, registryAuth, policy, ...imageVolumePaths(replicas?.container)].join('\n')
 }

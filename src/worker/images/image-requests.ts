@@ -1,25 +1,22 @@
 // Asks the leader to get a task's image from another node. Open requests are sent again in each new session.
 
-import { LEVELS } from '../../api/feature-levels.ts'
 import type { ImageRequest, WorkerMessage } from '../../api/messages/dispatcher.ts'
 import { stepAborted } from '../executor.ts'
 
 type Send = (message: WorkerMessage) => void
 
-const OLD_LEADER = "the leader's swarmd is too old to bring the image from another node: upgrade it"
-
 export class ImageRequests {
   /** the unanswered requests, by task id */
   readonly #waiting = new Map<string, { readonly request: ImageRequest; readonly answer: (problem: string) => void }>()
-  #leader: { readonly send: Send; readonly featureLevel: number } | undefined
+  #send: Send | undefined
 
-  sessionBegan(send: Send, featureLevel: number): void {
-    this.#leader = { send, featureLevel }
-    for (const { request } of [...this.#waiting.values()]) this.#send(request)
+  sessionBegan(send: Send): void {
+    this.#send = send
+    for (const { request } of [...this.#waiting.values()]) send({ kind: 'image-request', ...request })
   }
 
   sessionEnded(): void {
-    this.#leader = undefined
+    this.#send = undefined
   }
 
   answered(taskId: string, problem: string): void {
@@ -46,17 +43,7 @@ export class ImageRequests {
         resolve(problem)
       }
       this.#waiting.set(taskId, { request, answer })
-      this.#send(request)
+      this.#send?.({ kind: 'image-request', ...request })
     })
-  }
-
-  /**
-   * Sends the request to the leader. A leader with a feature level below LEVELS.safeUpdates ignores `isRegistryDown`, and so refuses the
-   * request if a registry that is down is its only reason.
-   */
-  #send(request: ImageRequest): void {
-    if (!this.#leader) return
-    if (this.#leader.featureLevel >= LEVELS.builtImages) this.#leader.send({ kind: 'image-request', ...request })
-    else this.answered(request.taskId, OLD_LEADER)
   }
 }

@@ -48,7 +48,7 @@ export const LOG_FIELDS: CaddyRoute = {
  * A handler that tells the log which route and service have taken the request. An outside host follows the service's name after a space,
  * because a field of its own would cost every request of every route one more handler.
  */
-export function logAs({ service = '', external }: Backend, route?: string): object {
+export function logAs({ service, external }: Backend, route?: string): object {
   return {
     handler: 'vars',
     ...(route !== undefined && { route }),

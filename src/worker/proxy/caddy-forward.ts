@@ -133,8 +133,8 @@ function holdQuestion({ serviceId }: Backend, dialect: Dialect): object {
 
 /** The common fields of a handler that sends a request to a server other than the route's tasks. */
 export function forwardToPeer({ serviceId = '', external, origin, port, protocol, tls }: Peer): object {
-  const backend = { serviceId, external, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS, compress: false, changes: {} }
-  const proxy = reverseProxy(backend, 'current', UNPOOLED, `${RETRY_MS}ms`)
+  const backend = { serviceId, service: '', external, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS }
+  const proxy = reverseProxy({ ...backend, compress: false, changes: {} }, 'current', UNPOOLED, `${RETRY_MS}ms`)
   if (serviceId) return proxy
   return { ...proxy, dynamic_upstreams: undefined, upstreams: [{ dial: `${new URL(origin).hostname}:${port}` }] }
 }
@@ -226,21 +226,6 @@ function selectionPolicy(backend: Backend, isFirstAttempt: boolean): object {
 /** A matcher for the clients that this sticky service has served. */
 export function hasCookieOf(backend: Backend): object {
   return { header_regexp: { Cookie: { pattern: String.raw`\b\Q${cookieOf(backend)}\E=` } } }
-}
-
-/**
- * Version 0.2.0 used one sticky cookie for all services. This renames that cookie in a request to the service's own cookie name, if the
- * request lacks that one. The old value selects a task only in the service that has set it.
- */
-export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
-  if (backend.sticky !== STICKY_COOKIE) return []
-  const rename = { search_regexp: String.raw`\b${STICKY_COOKIE}=`, replace: `${cookieOf(backend)}=` }
-  return [
-    {
-      match: [{ not: [hasCookieOf(backend)] }],
-      handle: [{ handler: 'headers', request: { replace: { Cookie: [rename] } } }],
-    },
-  ]
 }
 
 /** Removes the attributes that Caddy adds to the sticky cookie since 2.11.3. `HttpOnly` would hide the cookie from an application's scripts. */

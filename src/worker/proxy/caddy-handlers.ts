@@ -3,7 +3,7 @@
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend, SiteRoute } from '../../api/http/site.ts'
 import { logAs } from './caddy-access-log.ts'
-import { adoptSharedCookie, type Forwarding, forward, hasCookieOf, plainStickyCookie } from './caddy-forward.ts'
+import { type Forwarding, forward, hasCookieOf, plainStickyCookie } from './caddy-forward.ts'
 import { lateChanges } from './caddy-headers.ts'
 import type { CaddyRoute, Dialect } from './caddy-routes.ts'
 import { stepRoutes } from './caddy-steps.ts'
@@ -13,9 +13,8 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialec
   const main = { ...backend, sticky: backend.sticky ?? canary?.backend.sticky }
   const forwarding = { changes: lateChanges(steps), isLastServer: !steps.some(({ kind }) => kind === 'error-pages') }
   return [
-    { handle: [logAs(backend, url ?? '')] },
+    { handle: [logAs(backend, url)] },
     ...steps.flatMap((step, index) => stepRoutes(step, index, dialect)),
-    ...adoptSharedCookie(main),
     ...plainStickyCookie(main),
     ...(canary ? canaryRoutes(main, canary, dialect, forwarding) : []),
     { handle: forward(main, dialect, forwarding) },

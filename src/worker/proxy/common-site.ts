@@ -35,6 +35,7 @@ export const USUAL_ROUTES: readonly SiteRoute[] = [route([], PLAIN), route([], U
 export const COMMON_SITE: Site = {
   host: 'host',
   certificate: undefined,
+  passesChallenges: false,
   routes: [
     ...[UNAVAILABLE, redirect('host', true)].map((step) => route([step], PLAIN)),
     ...TO_HTTPS.flatMap((step) => [route([step], PLAIN), route([step], UNCOMPRESSED), route([step, strip(1)], PLAIN)]),

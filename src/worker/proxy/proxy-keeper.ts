@@ -76,7 +76,7 @@ export class ProxyKeeper {
     return this.#proxies.get(taskId)?.loader?.lacksTable ?? false
   }
 
-  accept({ complete, more, set, removed, thumbprint, settings = DEFAULT_PROXY_SETTINGS }: SitesMessage): void {
+  accept({ complete, more, set, removed, thumbprint, settings }: SitesMessage): void {
     if (complete) this.#sites.clear()
     for (const host of removed) this.#sites.delete(host)
     for (const site of set) this.#sites.set(site.host, site)

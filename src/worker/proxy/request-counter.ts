@@ -102,7 +102,8 @@ export class RequestCounter {
 
   #count(logged: LoggedRequest): void {
     const { route, service } = logged
-    const isKnown = typeof route === 'string' && typeof service === 'string' && this.#known.has(keyOf(route, service))
+    const isKnown =
+      typeof route === 'string' && typeof service === 'string' && this.#known.has(counterKey(route, service))
     const counts = isKnown ? this.#countsOf(route, service) : this.#countsOf('', '')
     const status = statusOf(logged)
     const digit = Math.min(Math.max(Math.floor(status / 100), 1), 5)
@@ -114,7 +115,7 @@ export class RequestCounter {
   }
 
   #countsOf(route: string, service: string): RouteCounts {
-    const key = keyOf(route, service)
+    const key = counterKey(route, service)
     const counts = this.#counts.get(key) ?? {
       route,
       service,
@@ -133,17 +134,17 @@ export class RequestCounter {
     if (sites !== this.#sites) {
       const keys = sites
         .flatMap(({ routes }) => routes)
-        .flatMap(({ url = '', backend, canary }) =>
-          [backend, canary?.backend ?? backend].map((one) => keyOf(url, one.service ?? '')),
+        .flatMap(({ url, backend, canary }) =>
+          [backend, canary?.backend ?? backend].map((one) => counterKey(url, one.service)),
         )
       this.#sites = sites
-      this.#known = new Set([keyOf('', ''), ...keys])
+      this.#known = new Set([counterKey('', ''), ...keys])
       for (const key of this.#counts.keys()) if (!this.#known.has(key)) this.#counts.delete(key)
     }
     return sites.length > 0 || this.#logs.size > 0
   }
 }
 
-function keyOf(route: string, service: string): string {
+function counterKey(route: string, service: string): string {
   return `${route} ${service}`
 }

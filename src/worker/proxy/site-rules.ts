@@ -25,10 +25,10 @@ export const PATH_ENDS = { exact: '', prefix: '*', folder: '/*' } as const
 /** The rules of a site for one scheme. For http, an https route becomes a redirect to HTTPS, unless its path also has an http route. */
 export function siteRules(site: Site, scheme: SiteRoute['scheme'], dialect: Dialect): SiteRules {
   const { routes } = dialect === '2.6' ? olderSite(site) : site
-  const keyOf = ({ match, path, when }: SiteRoute): string => `${match} ${path} ${JSON.stringify(when)}`
-  const plain = new Set(routes.filter((route) => route.scheme === 'http').map(keyOf))
+  const matchKey = ({ match, path, when }: SiteRoute): string => `${match} ${path} ${JSON.stringify(when)}`
+  const plain = new Set(routes.filter((route) => route.scheme === 'http').map(matchKey))
   const hasPlain = (route: SiteRoute): boolean =>
-    plain.has(keyOf(route)) || plain.has(keyOf({ ...route, when: undefined }))
+    plain.has(matchKey(route)) || plain.has(matchKey({ ...route, when: undefined }))
   const served = routes.filter((route) => route.scheme === scheme || !hasPlain(route))
   const refusesDots = served.some(
     ({ path, when, steps }) =>

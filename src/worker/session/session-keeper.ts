@@ -34,7 +34,7 @@ export interface ManagerSession extends ManagerRoute {
 
 export interface SessionListener {
   /** Called when a connection is open. Returns the session's first message. */
-  onConnected(): ReturnType<SessionOptions['hello']>
+  onConnected(): Omit<ReturnType<SessionOptions['hello']>, 'runId'>
   onWelcome(welcome: Welcome, from: ManagerSession): void
   onMessage(message: AgentMessage, from: ManagerSession): void
   /** Called when the worker stops, while the session can still send. */
@@ -176,7 +176,7 @@ export class SessionKeeper {
     this.#refusals.delete(manager.address)
     let welcome: Welcome | undefined
     const keepStandbys = (managers: readonly ManagerAddress[]): void =>
-      this.#standbys.keep(welcome?.takesStandbys ? managers.filter(isOther) : [], welcome?.nodes)
+      this.#standbys.keep(welcome ? managers.filter(isOther) : [], welcome?.nodes)
     const session: Session = new Session({
       connection,
       contact,

@@ -47,7 +47,7 @@ export class PlannedStop {
     if (!this.#welcome) void this.#options.witness?.dismiss()
     this.#welcome = welcome
     // Repeat `leaving`, or the leader would take the new session as the node's return.
-    if (this.#isDeparting && welcome.takesDepartures) session.send({ kind: 'leaving' })
+    if (this.#isDeparting) session.send({ kind: 'leaving' })
   }
 
   announceLeave(): void {
@@ -64,12 +64,11 @@ export class PlannedStop {
     const others = managers.filter((one) => one.nodeId !== nodeId)
     const first = current ? [current.via ?? current.manager] : []
     const witnessed = witness?.begin({
-      managers: welcome.takesDepartures && others.length > 0 ? [...first, ...others] : [],
+      managers: others.length > 0 ? [...first, ...others] : [],
       heartbeatMs: welcome.heartbeatMs,
       containers: tasks.flatMap((task) => watched(task, taskManager.container(task.id))),
     })
-    if (current && welcome.takesDepartures)
-      this.#departure = new Departure({ session: current.session, tasks, dataPlane, clock })
+    if (current) this.#departure = new Departure({ session: current.session, tasks, dataPlane, clock })
     await this.#departure?.run()
     this.#hasWitness = (await witnessed) === true
   }

@@ -28,7 +28,7 @@ export class FolderRecords {
     return digests.length > 0 ? { StoppedFolders: Object.fromEntries(digests) } : {}
   }
 
-  /** After a downgrade, an older worker has had the last session. It may have started a server, and erases no record. */
+  /** A store may come from a downgrade to a version that erases no record. That version may have started a server in its session. */
   restore({ folders, sessionId }: WorkerState): void {
     this.#sessionId = sessionId
     this.#records = folders?.sessionId === sessionId ? folders.records : []

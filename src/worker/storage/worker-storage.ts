@@ -63,8 +63,8 @@ export interface WorkerStorage {
 
 const WORKER_FORMAT = 1
 /**
- * The key of the engine's description. It looks like the key of a task's status, because older versions refuse unknown keys but ignore the
- * status of an unknown task.
+ * The key of the engine's description. It looks like the key of a task's status, because a downgraded worker refuses unknown keys but
+ * ignores the status of an unknown task.
  */
 const ENGINE_KEY = 'status/engine'
 /** It looks like a status for the same reason. */

@@ -17,10 +17,9 @@ export interface DrainsOptions {
 
 /**
  * How long a stopping task waits for the message that its end point is withdrawn. Managers send this message within a minute, even if some
- * nodes do not answer. Some older managers never send it, so the limit for them is short.
+ * nodes do not answer.
  */
 const WITHDRAWAL_MAX_MS = 90_000
-const OLDER_WITHDRAWAL_MAX_MS = 1_000
 /** While a successor waits, a client that reads nothing would keep the replica from all other clients. */
 const PAUSE_MAX_MS = 5_000
 
@@ -29,16 +28,9 @@ export class Drains {
   /** the tasks to whose end point no node sends new connections any more */
   readonly #withdrawn = new WeakSet<TaskEntry>()
   readonly #drained = new WeakSet<TaskEntry>()
-  #withdrawalMaxMs = WITHDRAWAL_MAX_MS
 
   constructor(options: DrainsOptions) {
     this.#options = options
-  }
-
-  /** The new leader's limit also holds for the drains that have begun. */
-  sessionBegan(tellsWithdrawals: boolean | undefined, entries: readonly TaskEntry[]): void {
-    this.#withdrawalMaxMs = tellsWithdrawals ? WITHDRAWAL_MAX_MS : OLDER_WITHDRAWAL_MAX_MS
-    for (const { taskId, performing } of entries) if (performing?.kind === 'drain') this.#options.changes.wake(taskId)
   }
 
   withdrawn(entry: TaskEntry): void {
@@ -60,7 +52,7 @@ export class Drains {
     const startMs = clock.nowMs()
     // Managers keep a task in the assignments until its end point is withdrawn, so a task that they have removed needs no wait.
     while (entry.assigned && !this.#withdrawn.has(entry) && !signal.aborted) {
-      const leftMs = startMs + this.#withdrawalMaxMs - clock.nowMs()
+      const leftMs = startMs + WITHDRAWAL_MAX_MS - clock.nowMs()
       if (leftMs <= 0) break
       const late = new AbortController()
       const timer = clock.setTimer(leftMs, () => late.abort())

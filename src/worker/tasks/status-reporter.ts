@@ -1,7 +1,6 @@
 // Writes the statuses that a worker reports: each new state with the facts that explain it, and the news between two states.
 
 import { isDeepStrictEqual } from 'node:util'
-import { LEVELS } from '../../api/feature-levels.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { checksReadiness, firstStartMs } from '../../api/services/service-labels.ts'
@@ -43,21 +42,9 @@ type Facts = Pick<
 
 export class StatusReporter {
   readonly #options: StatusReporterOptions
-  /**
-   * Whether the leader stores the listening ports of tasks. They are reported only then: an older leader would drop them, and no later
-   * leader would ask for them again.
-   */
-  #leaderKeepsPorts = false
-  /** the same for `databaseTarget` */
-  #leaderKeepsServers = false
 
   constructor(options: StatusReporterOptions) {
     this.#options = options
-  }
-
-  sessionBegan(featureLevel: number): void {
-    this.#leaderKeepsPorts = featureLevel >= LEVELS.listeningPorts
-    this.#leaderKeepsServers = featureLevel >= LEVELS.soleServers
   }
 
   report(entry: TaskEntry, step: Step & { kind: 'report' }): void {
@@ -187,7 +174,7 @@ export class StatusReporter {
     const view = this.#causeView(entry)
     const cause = statusCause(state, { ...view, isFenced: error === ALONE, isNotReady })
     const tellsPorts = state === 'running' || isUnconfirmed || (state === 'starting' && entry.ports?.waitsOnlyForPorts)
-    const watch = tellsPorts && this.#leaderKeepsPorts && !restartPhase ? entry.ports : undefined
+    const watch = tellsPorts && !restartPhase ? entry.ports : undefined
     const { listeningPorts, quickPorts, missedPorts, isOnLoopback } = watch?.facts ?? entry.status
     const imageStartPeriodMs = entry.task?.spec.ContainerSpec?.Healthcheck?.StartPeriod
       ? 0
@@ -198,8 +185,8 @@ export class StatusReporter {
     const health = isTerminal(state) ? undefined : reportedHealth(entry)
     const startedAt = state === 'starting' && cause?.HealthCheck && view.container?.startedAt
     const checkWaitMs = view.container?.checkWaitMs ?? entry.status.checkWaitMs
-    const databaseTarget = (this.#leaderKeepsServers && entry.server?.target) || entry.status.databaseTarget
-    const databasePath = (this.#leaderKeepsServers && entry.server?.subpath) || entry.status.databasePath
+    const databaseTarget = entry.server?.target || entry.status.databaseTarget
+    const databasePath = entry.server?.subpath || entry.status.databasePath
     return {
       ...(cause && { cause }),
       ...(databaseTarget && { databaseTarget }),

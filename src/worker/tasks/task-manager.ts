@@ -2,7 +2,6 @@
 // repeats this whenever the assignment or the container changes. Each task has one step at a time.
 
 import { isDeepStrictEqual } from 'node:util'
-import { LEVELS } from '../../api/feature-levels.ts'
 import { type HookPhase, taskHooks } from '../../api/hooks/task-hooks.ts'
 import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import type { NextImageReport, Task, TaskStatus } from '../../api/objects.ts'
@@ -18,7 +17,6 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { DataPlane } from '../../overlay/control/client.ts'
 import type { ContainerWatcher, Executor, ObservedContainer, ResolvedTask } from '../executor.ts'
 import type { LeaderContact } from '../session/leader-contact.ts'
-import type { Welcome } from '../session/session.ts'
 import type { NodeVolumes } from '../volumes/node-volumes.ts'
 import { ContactWatch } from './contact-watch.ts'
 import { Drains } from './drains.ts'
@@ -176,10 +174,8 @@ export class TaskManager implements ContainerWatcher {
     this.#changed(entry)
   }
 
-  sessionBegan({ tellsWithdrawals, featureLevel = LEVELS.basics }: Welcome): void {
+  sessionBegan(): void {
     this.#restarts.sessionBegan()
-    this.#reporter.sessionBegan(featureLevel)
-    this.#drains.sessionBegan(tellsWithdrawals, this.#sorted())
   }
 
   sessionEnded(): void {

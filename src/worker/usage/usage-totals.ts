@@ -22,7 +22,7 @@ export class UsageTotals {
   readonly #sums = new Map<string, Sums>()
 
   add({ name, stack }: Named, use: Counters, nowMs: number): void {
-    const key = keyOf({ name, stack })
+    const key = totalKey({ name, stack })
     const counters = added(this.#sums.get(key)?.counters ?? NO_COUNTS, use)
     this.#sums.set(key, { name, stack, counters, lastMs: nowMs })
   }
@@ -32,7 +32,7 @@ export class UsageTotals {
    * @param present the services of the node's tasks. Ended tasks count, so that a job keeps its series from one run to the next.
    */
   trim(present: readonly Named[], nowMs: number): void {
-    const keys = new Set(present.map(keyOf))
+    const keys = new Set(present.map(totalKey))
     for (const [key, sums] of this.#sums) {
       if (keys.has(key)) sums.lastMs = nowMs
       else if (nowMs - sums.lastMs > KEEP_MS) this.#sums.delete(key)
@@ -42,7 +42,7 @@ export class UsageTotals {
   list(running: Iterable<{ readonly owner: Owner; readonly memoryBytes: number }>): readonly ServiceTotals[] {
     const memory = new Map<string, number>()
     for (const { owner, memoryBytes } of running)
-      memory.set(keyOf(owner), (memory.get(keyOf(owner)) ?? 0) + memoryBytes)
+      memory.set(totalKey(owner), (memory.get(totalKey(owner)) ?? 0) + memoryBytes)
     return [...this.#sums].map(([key, { name, stack, counters }]) => ({
       name,
       stack,
@@ -53,6 +53,6 @@ export class UsageTotals {
 }
 
 /** The key of a service in `#sums`. It is unambiguous, since a service's name contains no space. */
-function keyOf({ name, stack }: Named): string {
+function totalKey({ name, stack }: Named): string {
   return `${name} ${stack}`
 }

@@ -69,7 +69,7 @@ export class CopyStore {
     const files = this.filesOf(volume.id, 'incoming')
     const sinceFile = join(incoming, 'since')
     const [stamp, since, mark] = await readSince(sinceFile)
-    // A copy that an older swarmd has made may have missed a renamed folder, and lacks the mark `exact`. All of its files are then
+    // A stored copy of an early version may have missed a renamed folder, and lacks the mark `exact`. All of its files are then
     // compared, but only in a pass during which the volume's tasks keep running.
     let isExact = mark === 'exact'
     let sinceMs = stamp === volume.stamp && (isExact || !isLive) ? Number(since) || 0 : 0
@@ -85,7 +85,7 @@ export class CopyStore {
       const digests = new CopyDigests(this.#random)
       if (pauses && sinceMs > 0) await digests.anticipate(files, sinceMs, signal)
       const copied = [...(await this.#lineages(volume.id)).values()].filter((one) => one !== undefined)
-      const { paths, seesRenames, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs, copied)
+      const { paths, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs, copied)
       if (paths) await markOutdated(files, paths)
       const options = { comparesAll: !paths, isLive, onProgress }
       const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined
@@ -95,7 +95,7 @@ export class CopyStore {
           ? new BlockReceiver(sender.bytes, { ...options, ...ofBlocks, signal: sparing }).run()
           : receiveTree(files, sender.bytes, { ...options, signal: sparing }),
       )
-      isExact = seesRenames === true && (isExact || !paths)
+      isExact ||= !paths
       sinceMs = untilMs
       const own = parseLineage(lineage)
       if (own && !(await writeLineage(join(incoming, 'lineage'), own)))

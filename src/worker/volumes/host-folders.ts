@@ -67,7 +67,7 @@ export class HostFolders {
 
   /** The downloads, complete or not, so that the leader drops those that no restore needs. */
   async downloads(): Promise<readonly FoundCopies[]> {
-    return (await namesIn(this.#index)).filter(isDownloadId).map((id) => ({ id, generations: [] }))
+    return (await namesIn(this.#index)).filter(isDownloadId).map((id) => ({ id, generations: [], details: [] }))
   }
 
   /**

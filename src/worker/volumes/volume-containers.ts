@@ -56,7 +56,8 @@ export class VolumeContainers {
   /** @throws {CodedError} CONFLICT if a running container can write to one of the volumes */
   async requireUnwritten(names: readonly string[], except?: 'except by tasks'): Promise<void> {
     const writer = (await this.#writers(names)).find((one) => isAlive(one) && !(except && one.Labels?.[TASK_ID_LABEL]))
-    if (writer) throw new CodedError('CONFLICT', `the container ${nameOf(writer)} writes to the volume: stop it first`)
+    if (writer)
+      throw new CodedError('CONFLICT', `the container ${containerName(writer)} writes to the volume: stop it first`)
   }
 
   /**
@@ -82,7 +83,7 @@ export class VolumeContainers {
 
   async #exec(container: Listed, command: string, signal: AbortSignal): Promise<void> {
     const failed = (how: string): CodedError =>
-      new CodedError('HOOK_FAILED', `the copy hook in ${nameOf(container)} ${how}`)
+      new CodedError('HOOK_FAILED', `the copy hook in ${containerName(container)} ${how}`)
     const body = { Cmd: ['sh', '-c', command], AttachStdout: true, AttachStderr: true, Tty: true, Env: ['PAGER=cat'] }
     const exec = await this.#engine.docker().getContainer(container.Id).exec(body)
     const stream = await this.#engine.docker(signal).getExec(exec.id).start({ Tty: true })
@@ -235,7 +236,7 @@ function isAlive({ State }: Listed): boolean {
   return State === 'running' || State === 'paused' || State === 'restarting'
 }
 
-function nameOf({ Names, Id }: Listed): string {
+function containerName({ Names, Id }: Listed): string {
   return Names[0]?.slice(1) ?? Id
 }
 

@@ -6,11 +6,13 @@ import {
   type StreamFrame,
   type WorkerMessage,
 } from '../../../src/api/messages/dispatcher.ts'
+import { expanded } from '../../../src/api/messages/record-rows.ts'
 import type { Node, TaskStatus } from '../../../src/api/objects.ts'
 import { decode, encode } from '../../../src/lib/encoding/codec.ts'
 import type { CloseInfo, Connection, PeerIdentity } from '../../../src/lib/net/connection.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts'
+import type { Hello } from '../../../src/manager/dispatcher/handshakes.ts'
 import type { ImageCopier } from '../../../src/manager/dispatcher/image-supply.ts'
 import type { SecretDrivers } from '../../../src/manager/dispatcher/secret-request.ts'
 import { SiteDispatch } from '../../../src/manager/proxy/site-dispatch.ts'
@@ -24,6 +26,7 @@ import { LeaderLoops } from './leader-loops.ts'
 import { SmallLeader } from './small-leader.ts'
 
 export class FakeWorker {
+  /** with rows expanded into records, as a worker reads them */
   readonly heard: ManagerMessage[] = []
   readonly frames: StreamFrame[] = []
   closed: CloseInfo | undefined
@@ -39,7 +42,8 @@ export class FakeWorker {
     this.#connection = connection
     connection.listen({
       onMessage: (bytes) => {
-        const [, message] = decode(bytes) as [number, ManagerMessage]
+        const [, sent] = decode(bytes) as [number, ManagerMessage]
+        const message = sent.kind === 'assignments' ? { ...sent, set: sent.set.map(expanded) } : sent
         this.heard.push(message)
         this.onMessage(message)
       },
@@ -69,7 +73,7 @@ export class FakeWorker {
     let sequence = 0
     const next = (): void => {
       const timer = clock.setTimer(1_000, () => {
-        this.say({ kind: 'heartbeat', sequence: ++sequence })
+        this.say({ kind: 'heartbeat', sequence: ++sequence, wallMs: clock.wallMs() })
         next()
       })
       this.#beating = () => timer.cancel()
@@ -168,7 +172,7 @@ export class Dispatched extends SmallLeader implements Proposer {
     return { say: (message) => receive(encode([DISPATCHER_PROTOCOL_VERSION, message])) }
   }
 
-  hello(nodeId: string): Extract<WorkerMessage, { kind: 'hello' }> {
+  hello(nodeId: string): Hello {
     const addresses = { address: '10.0.0.7', dataPathAddress: '' }
     return {
       kind: 'hello',
@@ -176,17 +180,15 @@ export class Dispatched extends SmallLeader implements Proposer {
       ...addresses,
       previousSessionId: '',
       featureLevel: OWN_FEATURE_LEVEL,
+      holdings: { digests: [], statuses: 0 },
+      runId: nodeId,
     }
   }
 
   /** A worker that has sent hello and sends heartbeats. */
-  async session(
-    nodeId: string,
-    featureLevel = OWN_FEATURE_LEVEL,
-    over: { awaitsWithdrawals?: boolean; takesRows?: boolean; address?: string } = {},
-  ): Promise<FakeWorker> {
+  async session(nodeId: string, over: Partial<Hello> = {}): Promise<FakeWorker> {
     const worker = await this.dial(nodeId)
-    worker.say({ ...this.hello(nodeId), featureLevel, ...over })
+    worker.say({ ...this.hello(nodeId), ...over })
     worker.beat(this.clock)
     await this.clock.advance(20)
     return worker

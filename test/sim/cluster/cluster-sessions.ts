@@ -30,12 +30,7 @@ export class SessionWatch {
   onManager(connection: Connection, store: Store): void {
     const nodeId = connection.peer?.nodeId ?? ''
     const send = connection.send.bind(connection)
-    let featureLevel = 0
     let isCalled = false
-    afterMessages<WorkerMessage>(connection, (hello) => {
-      if (hello.kind === 'hello') featureLevel = hello.featureLevel
-      return 'done'
-    })
     let welcome: { readonly sessionId: string; readonly index: number } | undefined
     connection.send = (bytes) => {
       const message = messageOf<ManagerMessage | typeof STANDBY_CALL>(bytes)
@@ -45,7 +40,7 @@ export class SessionWatch {
         connection.send = send
         if (isCalled) this.#cluster.mark('a standby connection becomes a session')
         if (store.index > welcome.index) this.#cluster.mark('the store changes between welcome and assignments')
-        const { set } = new AssignmentSet(nodeId, { get: () => undefined }, featureLevel).complete(store)
+        const { set } = new AssignmentSet(nodeId, { get: () => undefined }).complete(store)
         this.#expected.set(welcome.sessionId, [...set, ...expectedRecords(store, nodeId)])
       }
       send(bytes)

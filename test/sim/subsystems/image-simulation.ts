@@ -11,7 +11,6 @@ import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
 import type { ImageOrigin } from '../../../src/manager/dispatcher/image-sources.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { ImageRequests } from '../../../src/worker/images/image-requests.ts'
 import { Dispatched, type FakeWorker, node } from '../../manager/support/dispatched.ts'
 import { aService, aTask, statusOf } from '../../support/objects.ts'
@@ -137,12 +136,12 @@ export async function simulateImages(options: {
   const connect = async (id: string): Promise<void> => {
     trace(`${id} connects`)
     cut(id)
-    const [machine, worker] = [machines.get(id)!, await world.session(id, OWN_FEATURE_LEVEL, { address: id })]
+    const [machine, worker] = [machines.get(id)!, await world.session(id, { address: id })]
     machine.worker = worker
     worker.onMessage = (message) => {
       if (message.kind === 'image') machine.requests.answered(message.taskId, message.problem)
     }
-    machine.requests.sessionBegan((message) => worker.say(message), OWN_FEATURE_LEVEL)
+    machine.requests.sessionBegan((message) => worker.say(message))
   }
   const elect = async (): Promise<void> => {
     trace('a new leader')

@@ -80,7 +80,7 @@ export async function simulateRoutes(options: {
   const connect = async (id: string, level: number): Promise<void> => {
     trace(`${id} connects at level ${level}`)
     workers.get(id)?.worker.hangUp()
-    workers.set(id, { worker: await world.session(id, level), level })
+    workers.set(id, { worker: await world.session(id, { featureLevel: level }), level })
   }
   const elect = async (): Promise<void> => {
     trace('a new leader')

@@ -9,11 +9,8 @@ import { nodeName, volumeReference } from '../../volumes/records/volume-texts.ts
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/records/volume-users.ts'
 import { isRedundant, type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
-/**
- * Copy speed while containers are paused (docs/reference/performance.md). rsync is slower, because it reads a changed file on both nodes; a
- * block copy reads it on only one.
- */
-const PAUSE_BYTES_PER_MS = { rsync: 125_000, blocks: 1_000_000 }
+/** Copy speed while containers are paused (docs/reference/performance.md). */
+const PAUSE_BYTES_PER_MS = 1_000_000
 
 export async function checkVolumes(context: MaintenanceContext): Promise<VolumeCheckJson> {
   const { view, clock } = context
@@ -30,12 +27,9 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
   const ofVolumes = volumes.flatMap((volume) =>
     volumeProblems(view, volume, clock.wallMs()).map((text) => `volume ${volumeReference(view, volume)}: ${text}`),
   )
-  // Any node may receive the next copy, so assume rsync's speed if one node cannot compare blocks.
-  const hasOldNode = [...answers.values()].some((answer) => typeof answer === 'object' && !answer.comparesBlocks)
-  const bytesPerMs = PAUSE_BYTES_PER_MS[hasOldNode ? 'rsync' : 'blocks']
   const Pauses = volumes.flatMap((volume) => {
     const group = usersOf(view, volume).length > 0 ? groupOf(view, volume) : undefined
-    const ExpectedMs = group && expectedPauseMs(group, answers.get(volume.nodeId), bytesPerMs)
+    const ExpectedMs = group && expectedPauseMs(group, answers.get(volume.nodeId))
     return group && ExpectedMs !== undefined
       ? [{ Volume: volumeReference(view, volume), ExpectedMs, MaxMs: settingsOf(view, group).maxPauseMs }]
       : []
@@ -59,14 +53,13 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
 }
 
 /** Estimates how long the next copy pauses the containers; undefined if the volumes are not in use or their node has not measured them. */
-function expectedPauseMs(
-  group: VolumeGroup,
-  answer: Inventory | string | undefined,
-  bytesPerMs: number,
-): number | undefined {
+function expectedPauseMs(group: VolumeGroup, answer: Inventory | string | undefined): number | undefined {
   if (typeof answer !== 'object') return undefined
   const busy = group.flatMap(({ spec }) => answer.volumes.find(({ name }) => name === spec.Name)?.busyBytes ?? [])
   if (busy.length === 0) return undefined
   const lastMs = group[0].copies[0]?.pauseMs ?? 0
-  return Math.max(lastMs, answer.hasReflinks ? 0 : Math.ceil(busy.reduce((sum, bytes) => sum + bytes) / bytesPerMs))
+  return Math.max(
+    lastMs,
+    answer.hasReflinks ? 0 : Math.ceil(busy.reduce((sum, bytes) => sum + bytes) / PAUSE_BYTES_PER_MS),
+  )
 }

@@ -16,7 +16,7 @@ const MAX_GENERATIONS = 64
 
 /** @throws {CodedError} MALFORMED */
 export function parseInventory(result: unknown): Inventory {
-  const { volumes, copies, problem, rsync, hasReflinks, comparesBlocks, freeBytes } = (result ?? {}) as Inventory
+  const { volumes, copies, problem, rsync, hasReflinks, freeBytes } = (result ?? {}) as Inventory
   if (![volumes, copies].every((list) => Array.isArray(list) && list.length <= MAX_VOLUMES_PER_NODE)) {
     throw new CodedError('MALFORMED', `the node's list of volumes is malformed, or longer than ${MAX_VOLUMES_PER_NODE}`)
   }
@@ -26,7 +26,6 @@ export function parseInventory(result: unknown): Inventory {
     problem: String(problem),
     rsync: String(rsync),
     hasReflinks: hasReflinks === true,
-    comparesBlocks: comparesBlocks === true,
     freeBytes: Number(freeBytes),
   }
 }
@@ -50,7 +49,7 @@ function parseCopies({ id, generations, details }: FoundCopies): FoundCopies {
   return {
     id: String(id).slice(0, 64),
     generations: generations.slice(0, MAX_GENERATIONS).map(Number),
-    details: details?.slice(0, MAX_GENERATIONS).map(({ takenAt, lineage }) => {
+    details: details.slice(0, MAX_GENERATIONS).map(({ takenAt, lineage }) => {
       const takenMs = parseTime(String(takenAt))
       const parsed = parseLineage(lineage)
       return {

@@ -57,16 +57,6 @@ export class Frames {
     this.#signal = signal
   }
 
-  /**
-   * Whether the receiver begins with a `key` frame, and so speaks this protocol; an older receiver begins with rsync's greeting. Waits for
-   * the first byte, and leaves it in the stream.
-   */
-  async beginsWithKey(): Promise<boolean> {
-    const first = await this.#read(1, this.#signal)
-    this.#stream.unshift(first)
-    return KINDS[first[0]!] === 'key'
-  }
-
   async next(expected: readonly FrameKind[], signal = this.#signal): Promise<Frame> {
     const head = await this.#read(HEAD_BYTES, signal)
     const [kind, length] = [KINDS[head[0]!], head.readUInt32BE(1)]

@@ -14,7 +14,7 @@ import { Comparison, fileFrame, MAX_FILE_BYTES } from './patch.ts'
 
 export interface SendOptions {
   readonly directory: string
-  /** See `Scan.largeFiles`. If there are any, the `changes` note has offered the receiver a block transfer. */
+  /** See `Scan.largeFiles`. If there are any, the `changes` note has announced a block transfer. */
   readonly largeFiles: readonly string[]
   /** an unused path, at which rsync's configuration is written */
   readonly configFile: string
@@ -31,8 +31,8 @@ export async function sendFiles(options: SendOptions, bytes: Duplex, signal: Abo
     await sendTree(directory, configFile, stream, running)
     onRead()
   }
+  if (largeFiles.length === 0) return rsync(bytes, signal)
   const frames = new Frames(bytes, signal)
-  if (largeFiles.length === 0 || !(await frames.beginsWithKey())) return rsync(bytes, signal)
   const { body: secret } = await frames.next(['key'])
   if (secret.length !== KEY_BYTES) throw malformed('an invalid key')
   const spool = new Spool(frames, spoolFile)
