@@ -20,8 +20,8 @@ export function otherClustersText(snapshots: readonly SnapshotJson[]): string {
 
 function lineOf(newestFirst: readonly SnapshotJson[]): string {
   const { Cluster, TakenAt } = newestFirst[0]!
-  const listed = (noun: string, nameOf: (snapshot: SnapshotJson) => string | undefined): readonly string[] => {
-    const names = [...new Set(newestFirst.flatMap((snapshot) => nameOf(snapshot) || []))].sort(compareText)
+  const listed = (noun: string, textOf: (snapshot: SnapshotJson) => string | undefined): readonly string[] => {
+    const names = [...new Set(newestFirst.flatMap((snapshot) => textOf(snapshot) || []))].sort(compareText)
     return names.length > 0 ? [`${noun}${names.length > 1 ? 's' : ''} ${someOf(names, NAMED)}`] : []
   }
   const facts = [

@@ -8,8 +8,8 @@ import type { PreStartStep } from './pre-start.ts'
  */
 export function stepContainer(service: ContainerSpec, step: PreStartStep): ContainerSpec {
   const { Command: _entrypoint, Args: _args, User: user, Env: variables = [], ...shared } = service
-  const overridden = new Set(step.environment.map(nameOf))
-  const Env = [...variables.filter((variable) => !overridden.has(nameOf(variable))), ...step.environment]
+  const overridden = new Set(step.environment.map(variableName))
+  const Env = [...variables.filter((variable) => !overridden.has(variableName(variable))), ...step.environment]
   const Secrets = service.Secrets?.filter((secret) => !overridden.has(variableOf(secret) ?? ''))
   const User = step.user ?? (step.image === undefined ? user : undefined)
   return {
@@ -30,6 +30,6 @@ function unfilled(mount: MountSpec): MountSpec {
   return mount.Type === 'volume' ? { ...mount, VolumeOptions: { ...mount.VolumeOptions, NoCopy: true } } : mount
 }
 
-function nameOf(variable: string): string {
+function variableName(variable: string): string {
   return variable.split('=', 1)[0]!
 }

@@ -1,17 +1,13 @@
 // Access to the API from other machines, with client certificates from the cluster's CA. A certificate is valid only while the store has
-// its serial number, so no revocation list is needed. Below feature level 9, the serial number is stored in a label of the cluster.
+// its serial number, so no revocation list is needed. A stored cluster from before users may have it in a label.
 
 import { parseTime } from '../../lib/time/clock.ts'
 import type { Labels } from '../spec.ts'
 import { count, type Decoder, flag, object, text, texts } from '../validation/decode.ts'
-import type { UserCertificate, UserRecord } from './records.ts'
+import type { UserRecord } from './records.ts'
 import { ADMIN } from './rights.ts'
 import type { AccessState, RightsJson } from './user-json.ts'
 
-/**
- * This prefix must not begin with `io.swarmctl.`: older managers would not know the label, and would refuse every
- * change of the cluster's settings while it exists.
- */
 export const ACCESS_LABEL_PREFIX = 'io.swarmctl-access.'
 
 /**
@@ -36,14 +32,6 @@ export function labelledUsers(labels: Labels | undefined): readonly UserRecord[]
       const certificate = { serial, root, until, addresses: [address, ...(fields.get('others')?.split(' ') ?? [])] }
       return [{ name: label.slice(ACCESS_LABEL_PREFIX.length), rights: ADMIN, certificate }]
     })
-}
-
-/** Adds the label that grants `name` access with this certificate. Older managers ignore its part `others`, the further addresses. */
-export function withAccess(labels: Labels | undefined, name: string, certificate: UserCertificate): Labels {
-  const { serial, root, until, addresses } = certificate
-  const others = addresses.length > 1 ? `,others=${addresses.slice(1).join(' ')}` : ''
-  const value = `serial=${serial},root=${root},until=${until},address=${addresses[0]}${others}`
-  return { ...labels, [`${ACCESS_LABEL_PREFIX}${name}`]: value }
 }
 
 /**

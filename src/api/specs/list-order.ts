@@ -52,10 +52,10 @@ export function isSequence(field: string): boolean {
 
 /** Sorts the items into a canonical order, so that equivalent lists become equal. */
 export function inFixedOrder(items: readonly unknown[], field: string): readonly unknown[] {
-  const keyOf = KEYS.get(field)
-  if (!keyOf) return items
+  const sortKeyOf = KEYS.get(field)
+  if (!sortKeyOf) return items
   // A client can send null in place of an item.
-  const keyed = items.map((item) => ({ item, key: item ? keyOf(item as never) : '' }))
+  const keyed = items.map((item) => ({ item, key: item ? sortKeyOf(item as never) : '' }))
   return keyed.sort((a, b) => compareText(a.key, b.key)).map(({ item }) => item)
 }
 

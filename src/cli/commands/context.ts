@@ -11,7 +11,6 @@ import {
   type GrantedAccessJson,
   nameProblem,
 } from '../../api/rbac/remote-access.ts'
-import { ADMIN } from '../../api/rbac/rights.ts'
 import { rightsFromJson, rightsJson, type UserJson } from '../../api/rbac/user-json.ts'
 import { createKey, createRequest } from '../../lib/crypto/x509.ts'
 import { readTar } from '../../lib/encoding/read-tar.ts'

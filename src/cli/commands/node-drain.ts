@@ -24,7 +24,7 @@ export async function warnAboutDatabases(context: Context, nodeId: string, name:
   const client = await context.client()
   // The drain has begun, so the command succeeds also on a Docker Engine, which lacks this route.
   const drain = await client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch(() => undefined)
-  const folders = drain?.Obstacles?.filter(({ IsDatabase }) => IsDatabase) ?? []
+  const folders = drain?.Obstacles.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
     context.stderr.write(`WARNING: a database is down while node ${name} is drained:\n${blockersText(folders)}\n`)
   nameFolders(context, drain, name)

@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises'
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Command, Context } from '../command.ts'
-import { type ApiClient } from '../docker/client.ts'
+import type { ApiClient } from '../docker/client.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
 

@@ -5,7 +5,7 @@ import type { NodeJson } from '../../api/responses/docker-json.ts'
 import { humanDuration } from '../../lib/go-text/units.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { Context } from '../command.ts'
-import { type ApiClient } from '../docker/client.ts'
+import type { ApiClient } from '../docker/client.ts'
 import { CliError, ignoreCliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 

@@ -1,7 +1,7 @@
 // Refuses a swarmd or a cluster from before 0.9.0. It would ignore in silence what it does not know, such as a hook or a database's label.
 
-import { OLDEST_LEVEL } from '../../api/feature-levels.ts'
 import { FINISH_COMMAND } from '../../api/cluster/rollout.ts'
+import { OLDEST_LEVEL } from '../../api/feature-levels.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 

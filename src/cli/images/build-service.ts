@@ -48,8 +48,7 @@ export async function openBuildSite(
   stack: string,
   isQuiet: boolean,
 ): Promise<BuildSite> {
-  const { Platforms } = await client
-    .json<BuildPlatformsJson>('GET', `${imagesPath(stack)}/platforms`)
+  const { Platforms } = await client.json<BuildPlatformsJson>('GET', `${imagesPath(stack)}/platforms`)
   const builder = await findBuilder(context.environment, async () => (await restrictedRole(client)) === undefined)
   // The builder's own platform is preferred if the cluster has it. Other platforms need emulation, which is slow and which many builders
   // lack.

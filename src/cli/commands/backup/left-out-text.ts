@@ -6,7 +6,7 @@ import { BACKUPS } from '../../../api/settings/backups.ts'
 
 /** One warning for each entry, followed by advice on how to include bind mounts. */
 export function leftOutText(leftOut: readonly RunVolumeJson[]): string {
-  const lines = leftOut.map((one) => `WARNING: the backups leave out ${nameOf(one)}: ${one.Reason}\n`)
+  const lines = leftOut.map((one) => `WARNING: the backups leave out ${volumeReference(one)}: ${one.Reason}\n`)
   return `${lines.join('')}${bindAdvice(leftOut)}`
 }
 
@@ -16,6 +16,6 @@ export function bindAdvice(volumes: readonly RunVolumeJson[]): string {
   return hasBind ? `A service's label ${BACKUPS.binds.label}=true includes the local folders that it writes to.\n` : ''
 }
 
-export function nameOf({ Node, Name }: RunVolumeJson): string {
+export function volumeReference({ Node, Name }: RunVolumeJson): string {
   return isFolder(Name) ? `${Node}:${Name}` : `${Node}/${Name}`
 }

@@ -13,8 +13,7 @@ import { passwordOf } from './repository-flags.ts'
 import { awaitRun } from './run.ts'
 
 async function password(context: Context, flags: Flags): Promise<void> {
-  const read = (): Promise<PasswordJson> =>
-    askBackups(context, 'GET', 'password')
+  const read = (): Promise<PasswordJson> => askBackups(context, 'GET', 'password')
   const present = await read()
   const Password = await passwordOf(context, flags, 'password-file', 'The old password')
   const NewPassword = await passwordOf(context, flags, 'new-password-file', 'The new password', true)

@@ -10,7 +10,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { type Flags, noWaitFlag } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { askBackups } from './ask-backups.ts'
-import { bindAdvice, nameOf } from './left-out-text.ts'
+import { bindAdvice, volumeReference } from './left-out-text.ts'
 
 const POLL_MS = 250
 const NAMED = 5
@@ -35,7 +35,7 @@ export async function awaitRun(context: Context, id: string): Promise<void> {
     return
   }
   const failed = [
-    ...ended.Volumes.flatMap((volume) => (volume.State === 'failed' ? nameOf(volume) : [])),
+    ...ended.Volumes.flatMap((volume) => (volume.State === 'failed' ? volumeReference(volume) : [])),
     ...ended.Steps.flatMap(({ Name, Failed }) => (Failed ? Name : [])),
   ]
   throw new CliError(
@@ -52,8 +52,8 @@ function summaryOf(ended: RunJson): string {
 }
 
 function gapsOf({ Volumes }: RunJson): readonly string[] {
-  const skipped = Volumes.filter(({ State }) => State === 'skipped').map(nameOf)
-  const empty = Volumes.filter(({ Snapshot }) => Snapshot?.SizeBytes === 0).map(nameOf)
+  const skipped = Volumes.filter(({ State }) => State === 'skipped').map(volumeReference)
+  const empty = Volumes.filter(({ Snapshot }) => Snapshot?.SizeBytes === 0).map(volumeReference)
   return [
     ...(skipped.length > 0 ? [`it leaves out ${someOf(skipped, NAMED)}`] : []),
     ...(empty.length > 0 ? [`it has found no data in ${someOf(empty, NAMED)}`] : []),
@@ -90,7 +90,7 @@ function linesOf({ Loss, Volumes, Steps }: RunJson): readonly string[] {
     ...(Loss ? [`LOST: ${Loss}`] : []),
     ...Volumes.flatMap((volume) => {
       const text = volumeText(volume)
-      return text ? `${nameOf(volume)}: ${text}` : []
+      return text ? `${volumeReference(volume)}: ${text}` : []
     }),
     ...Steps.flatMap(({ Name, Failed, Message }) => (Message ? `${Name}: ${Failed ? 'FAILED: ' : ''}${Message}` : [])),
   ]

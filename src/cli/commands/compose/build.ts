@@ -11,7 +11,7 @@ import { findProject } from '../up/find-project.ts'
 import { withBuildFlags } from '../up/project-builds.ts'
 import { withProjectDefaults } from '../up/project-defaults.ts'
 import { type BuildFlags, PulledImages } from '../up/pulled-images.ts'
-import { keyOf, withDependencies } from '../up/selection.ts'
+import { serviceKeyOf, withDependencies } from '../up/selection.ts'
 import { withValidNames } from '../up/service-names.ts'
 import { isQuiet } from './global-flags.ts'
 import { flagVariables } from './run-variables.ts'
@@ -20,7 +20,7 @@ import { flagVariables } from './run-variables.ts'
 export async function build(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const { name: stack, files, settings } = await findProject(context, flags, names)
   const loaded = withValidNames(stack, withProjectDefaults(stack, loadCompose(files, settings).model), () => {})
-  const named = names.length > 0 ? names.map((name) => keyOf(stack, loaded, name)) : [...loaded.services.keys()]
+  const named = names.length > 0 ? names.map((name) => serviceKeyOf(stack, loaded, name)) : [...loaded.services.keys()]
   const buildOf = (key: string) => loaded.services.get(key)?.build
   const chosen = (flags.on('with-dependencies') ? withDependencies(loaded, named) : named).filter(buildOf)
   if (chosen.length === 0) return void context.stderr.write('No services to build\n')

@@ -74,15 +74,15 @@ function fileVolumes(project: FoundProject, names: readonly string[], volumes: r
     { ...project, settings: { ...settings, services: names, skipsEnvFiles: true } },
     deployedProject(stack, [], volumes),
   )
-  const nameOf = (key: string): string => model.volumes.get(key)?.name || scopedName(stack, key)
+  const volumeNameOf = (key: string): string => model.volumes.get(key)?.name || scopedName(stack, key)
   const kept = [
-    ...[...model.volumes].flatMap(([key, { external }]) => (external ? nameOf(key) : [])),
-    ...paths.flatMap(({ volume }) => (volume ? nameOf(volume.name) : [])),
+    ...[...model.volumes].flatMap(([key, { external }]) => (external ? volumeNameOf(key) : [])),
+    ...paths.flatMap(({ volume }) => (volume ? volumeNameOf(volume.name) : [])),
   ]
   const named = [...model.services].map(([key, { volumes: mounts = [] }]): [string, readonly string[]] => [
     validKey(stack, key),
     mounts.flatMap(({ source = '' }) =>
-      model.volumes.has(source) && !kept.includes(nameOf(source)) ? nameOf(source) : [],
+      model.volumes.has(source) && !kept.includes(volumeNameOf(source)) ? volumeNameOf(source) : [],
     ),
   ])
   return { named: new Map(named), kept }

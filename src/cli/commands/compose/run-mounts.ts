@@ -105,7 +105,9 @@ export function addedMounts(context: Context, planned: PlannedProject, asked: re
 function ownNodeId({ globals, environment, config }: Context, { info }: PlannedProject): string {
   const { host } = resolveAddress(globals, environment, config)
   if (socketPathOf(host) !== undefined && info.Swarm?.NodeID) return info.Swarm.NodeID
-  throw new CliError(`--volume does not work on a cluster from another machine than its manager: mount it in the Compose file, or pass the data through standard input and output`)
+  throw new CliError(
+    `--volume does not work on a cluster from another machine than its manager: mount it in the Compose file, or pass the data through standard input and output`,
+  )
 }
 
 /** The engine creates a missing folder, as under Compose. One that exists here must exist on the node, which a forwarded socket would hide. */

@@ -23,7 +23,7 @@ import { withSpecs } from '../stack/desired-stack.ts'
 import { planFolderEdits } from '../up/data-plan.ts'
 import { type PlannedProject, type ProjectState, planProject, readProject } from '../up/plan-project.ts'
 import { buildMode } from '../up/project-builds.ts'
-import { keyOf, withDependencies } from '../up/selection.ts'
+import { serviceKeyOf, withDependencies } from '../up/selection.ts'
 import { dataSite, deployProject } from '../up/up.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
 import { withFlags } from './flags.ts'
@@ -146,7 +146,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
 async function checkedProject(context: Context, flags: Flags, name: string): Promise<ProjectState> {
   const state = await readProject(context, flags, [name])
   const { model } = state.loaded
-  const keys = [keyOf(state.project.name, model, name)]
+  const keys = [serviceKeyOf(state.project.name, model, name)]
   requireEnvFiles(model, flags.on('no-deps') ? keys : withDependencies(model, keys))
   if (!flags.on('remove-orphans')) return state
   await removeOrphans(context, flags)

@@ -112,9 +112,9 @@ function updatedContainer(current: ContainerSpec, flags: Flags, resolved: Resolv
   const on = (key: keyof ContainerSpec, name: string) => (flags.changed(name) ? { [key]: flags.on(name) } : {})
   const words = (key: keyof ContainerSpec, name: string) =>
     flags.changed(name) ? { [key]: splitWords(flags.text(name)) } : {}
-  const nameOf = ({ Name = '' }): string => Name
-  const byName = byKey.map((way) => (limit: { Name?: string }, value: string) => way(nameOf(limit), value))
-  const limits = removals.left('ulimit-rm', current.Ulimits ?? [], nameOf, byName)
+  const limitName = ({ Name = '' }): string => Name
+  const byName = byKey.map((way) => (limit: { Name?: string }, value: string) => way(limitName(limit), value))
+  const limits = removals.left('ulimit-rm', current.Ulimits ?? [], limitName, byName)
   const ulimits = flags.changed('ulimit-add', 'ulimit-rm') ? mergeUlimits(limits, flags.list('ulimit-add')) : limits
   return {
     ...current,

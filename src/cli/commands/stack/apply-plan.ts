@@ -64,11 +64,7 @@ export async function applyPlan(
  * Removes networks, secrets and configs that the stack no longer needs. If an object is still in use, it is reported
  * here, and the next deployment removes it.
  */
-export async function removeSurplus(
-  context: Context,
-  client: ApiClient,
-  { Actions }: StackPlan,
-): Promise<void> {
+export async function removeSurplus(context: Context, client: ApiClient, { Actions }: StackPlan): Promise<void> {
   for (const action of Actions) {
     if (action.Action !== 'remove' || action.Kind === 'service') continue
     const error = await tryToRemove(client, removal(action))

@@ -4,7 +4,7 @@ import { leftByCreation, leftByUpdate } from '../../../api/projects/left-project
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
-import { type ApiClient } from '../../docker/client.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { PROGRAM } from '../../line/program.ts'
 import type { DesiredStack } from './desired-stack.ts'
 import { stackServices } from './stack-objects.ts'

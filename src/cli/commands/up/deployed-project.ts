@@ -19,7 +19,10 @@ export async function clusterVolumes(client: ApiClient, refresh = false): Promis
   const volumes = await orUndefined(
     client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query: { refresh: refresh || undefined } }),
   )
-  if (!volumes) throw new CliError(`the daemon is a Docker Engine, and ${PROGRAM} up needs swarmd: select a manager with -H or --context, or use ${PROGRAM} stack deploy`)
+  if (!volumes)
+    throw new CliError(
+      `the daemon is a Docker Engine, and ${PROGRAM} up needs swarmd: select a manager with -H or --context, or use ${PROGRAM} stack deploy`,
+    )
   return volumes
 }
 

@@ -135,14 +135,14 @@ function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<st
     const isOwn = isOfProject(project.root, path)
     // No node has a drive of Windows.
     const isLocal = isOwn || written !== undefined || (IS_WINDOWS && !path.startsWith('/'))
-    const name = isLocal ? nameOf(path, project, !isOwn && written?.startsWith('~') === true) : path
+    const name = isLocal ? shownPath(path, project, !isOwn && written?.startsWith('~') === true) : path
     const isRead = chosen.has(path) ? chosen.get(path) !== 'node' : isLocal
     return { path, name, isLocal, uses, found: isRead ? examine(path, uses[0]!) : 'nothing' }
   })
   return sources.sort((a, b) => compareText(a.name, b.name))
 }
 
-function nameOf(path: string, { root, home }: Project, isOfHome: boolean): string {
+function shownPath(path: string, { root, home }: Project, isOfHome: boolean): string {
   if (isOfHome && home !== undefined) return posix.join('~', slashed(relative(home, path)))
   const name = slashed(relative(root, path))
   return name === '' ? '.' : isInFolder(root, path) ? `./${name}` : name
@@ -258,7 +258,7 @@ function volumeOf(
   const { path, name } = source
   const around = [{ name: ownVolume(source), folder: path }]
   for (let folder = dirname(path); folder !== dirname(folder); folder = dirname(folder))
-    around.push({ name: folderVolume(data.get(folder) ?? nameOf(folder, project, name.startsWith('~'))), folder })
+    around.push({ name: folderVolume(data.get(folder) ?? shownPath(folder, project, name.startsWith('~'))), folder })
   const volumes = around.map(({ name: usual, folder }): PathVolume => {
     const volume = named.get(folder) ?? usual
     return { name: volume, folder, isNew: !deployed.hasVolume(volume), isNamed: named.has(folder) }

@@ -53,7 +53,7 @@ export function projectNode(given: string | undefined, { stack, current, nodes, 
       `--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`,
     )
   // Without an id, the pin may be the very one that has stayed with an earlier node of that name. But an older client would drop the id.
-  const plain = { stack, name: nameOf(named), nodeId: '' }
+  const plain = { stack, name: hostnameOf(named), nodeId: '' }
   const [first, second] = pinnedNodes(plain, nodes)
   const pin = (first === named && !second) || level < LEVELS.renamedNodes ? plain : { ...plain, nodeId: named.ID }
   if (!pinnedNodes(pin, nodes).includes(named))
@@ -73,7 +73,7 @@ export function pinnedNodes(pin: NodePin, nodes: readonly NodeJson[]): readonly 
 function nodeCalled(given: string, all: readonly NodeJson[]): NodeJson | undefined {
   const nodes = downLast(all)
   const [former, another] = nodes.filter(({ FormerHostnames }) => FormerHostnames?.includes(given))
-  return nodes.find((node) => node.ID === given || nameOf(node) === given) ?? (another ? undefined : former)
+  return nodes.find((node) => node.ID === given || hostnameOf(node) === given) ?? (another ? undefined : former)
 }
 
 /** A name that the node gave up before the pin was made cannot be that of a repeated command. */
@@ -86,17 +86,17 @@ function keptWarnings(pin: NodePin, given: string | undefined, nodes: readonly N
   const [node] = pinned
   if (!node)
     return [`the project is kept on ${printable(pin.name)}, but no node is known by that name: choose one with --node`]
-  if (given === undefined || pinned.some((one) => one.ID === given || nameOf(one) === given)) return []
-  const namesake = downLast(nodes).find((one) => nameOf(one) === given)
+  if (given === undefined || pinned.some((one) => one.ID === given || hostnameOf(one) === given)) return []
+  const namesake = downLast(nodes).find((one) => hostnameOf(one) === given)
   const move = namesake ? `. To move it to the node that has the name now, use --node ${namesake.ID}` : ''
-  return [`the project is kept on ${printable(nameOf(node))}, which was called ${printable(given)}${move}`]
+  return [`the project is kept on ${printable(hostnameOf(node))}, which was called ${printable(given)}${move}`]
 }
 
 function downLast(nodes: readonly NodeJson[]): readonly NodeJson[] {
   return nodes.toSorted((a, b) => Number(a.Status?.State === 'down') - Number(b.Status?.State === 'down'))
 }
 
-function nameOf({ Description }: NodeJson): string {
+function hostnameOf({ Description }: NodeJson): string {
   return Description?.Hostname ?? ''
 }
 

@@ -42,7 +42,7 @@ import { withOptionalServices } from './optional-services.ts'
 import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { withReadableRouteFiles } from './route-files.ts'
-import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
+import { orphans, orphanWarnings, serviceKeyOf, withDependencies, withScale } from './selection.ts'
 import { unhealthyWarnings } from './unhealthy-containers.ts'
 import { volumeMounts } from './volume-origins.ts'
 
@@ -252,7 +252,7 @@ function selectedKeys(
 ): readonly string[] {
   if (services.length === 0) return [...model.services.keys()]
   if (isForEdits) return services.filter((key) => model.services.has(key))
-  const named = [...new Set(services.map((name) => keyOf(stack, model, name)))]
+  const named = [...new Set(services.map((name) => serviceKeyOf(stack, model, name)))]
   if (extent === 'services') return named
   return withDependencies(model, named).filter((key) => extent === 'both' || !named.includes(key))
 }

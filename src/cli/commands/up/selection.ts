@@ -10,7 +10,7 @@ import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 
 /** The key in the model of a service as the user has named it. @throws {CliError} */
-export function keyOf(stack: string, { services }: ComposeModel, name: string): string {
+export function serviceKeyOf(stack: string, { services }: ComposeModel, name: string): string {
   const key = validKey(stack, name)
   if (services.has(key)) return key
   throw new CliError(`no such service: ${name}${didYouMean(name, services.keys())}`)
@@ -31,7 +31,7 @@ export function withDependencies({ services }: ComposeModel, keys: readonly stri
 export function withScale(stack: string, model: ComposeModel, scale: ReadonlyMap<string, number>): ComposeModel {
   const services = new Map(model.services)
   for (const [name, replicas] of scale) {
-    const key = keyOf(stack, model, name)
+    const key = serviceKeyOf(stack, model, name)
     const { scale: _, ...service } = services.get(key)!
     services.set(key, { ...service, deploy: { ...service.deploy, replicas } })
   }

@@ -114,7 +114,7 @@ function fieldsOf(volume: VolumeJson, nowMs: number): Record<string, string> {
 
 async function check(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
-  const { Nodes, Problems, Pauses = [], Notes = [] } = await client.json<VolumeCheckJson>('GET', '/swarmd/volume-check')
+  const { Nodes, Problems, Pauses, Notes = [] } = await client.json<VolumeCheckJson>('GET', '/swarmd/volume-check')
   const rows = Nodes.toSorted((a, b) => compareNatural(a.Node, b.Node)).map(
     ({ Node, Rsync, Reflinks, FreeBytes, Problem }) =>
       row('*volume.checkContext', {

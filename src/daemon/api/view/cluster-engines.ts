@@ -38,7 +38,7 @@ export class ClusterEngines {
   }
 
   of(node: Pick<Node, 'id' | 'description'>): Engine {
-    const name = `node ${nameOf(node)}`
+    const name = `node ${hostnameOrId(node)}`
     const known = this.#engines.get(node.id)
     if (known?.name === name) return known
     if (this.#engines.size >= ENGINES_KEPT) this.#engines.clear()
@@ -83,7 +83,7 @@ export function readyNodes(view: Nodes): readonly Node[] {
   return view.list('node').filter(({ status }) => status.state === 'ready')
 }
 
-export function nameOf({ id, description }: Pick<Node, 'id' | 'description'>): string {
+export function hostnameOrId({ id, description }: Pick<Node, 'id' | 'description'>): string {
   return description.Hostname ?? id
 }
 
@@ -96,7 +96,7 @@ export function isNamed({ id, description, spec }: Node, name: string): boolean 
  * are invalid in a header.
  */
 export function setMissingNodesHeader(response: ServerResponse, answers: readonly NodeAnswer[]): void {
-  const missing = answers.filter(({ status }) => status === 0).map(({ node }) => encodeURIComponent(nameOf(node)))
+  const missing = answers.filter(({ status }) => status === 0).map(({ node }) => encodeURIComponent(hostnameOrId(node)))
   if (missing.length > 0) response.setHeader(MISSING_HEADER, missing.join(','))
 }
 
@@ -141,7 +141,7 @@ export function nodeQuery(
 /** @throws {CodedError} NODE_UNREACHABLE if no node has answered */
 export function requireAnswer(answers: readonly NodeAnswer[]): void {
   if (answers.length === 0 || answers.some(({ status }) => status !== 0)) return
-  const names = answers.map(({ node }) => nameOf(node)).join(', ')
+  const names = answers.map(({ node }) => hostnameOrId(node)).join(', ')
   throw new CodedError('NODE_UNREACHABLE', `no answer from ${names}`, { retryable: true })
 }
 

@@ -25,8 +25,8 @@ import type { EventFormat } from '../http/event-format.ts'
 import type { ManagerState } from '../node-state.ts'
 import {
   type ClusterEngines,
+  hostnameOrId,
   NODE_LABEL,
-  nameOf,
   nodeQuery,
   refusalOf,
   requireAnswer,
@@ -200,7 +200,7 @@ function isNode({ objectKind }: StoreEvent): boolean {
 
 /** Adds the node to an event's attributes. The line is changed as text, because JSON.parse would round its large numbers. */
 function withNode(line: string, node: Node): string {
-  const attribute = `${JSON.stringify(NODE_LABEL)}:${JSON.stringify(nameOf(node))}`
+  const attribute = `${JSON.stringify(NODE_LABEL)}:${JSON.stringify(hostnameOrId(node))}`
   return line
     .replace('"Attributes":{}', () => `"Attributes":{${attribute}}`)
     .replace(/"Attributes":\{(?=")(?!"io\.swarmctl\.node":)/, () => `"Attributes":{${attribute},`)

@@ -11,9 +11,9 @@ import { asList, asObject, asText, type JsonObject } from '../../engine/engine-j
 import { flagParameter } from '../http/call.ts'
 import {
   type ClusterEngines,
+  hostnameOrId,
   NODE_LABEL,
   type NodeAnswer,
-  nameOf,
   nodeQuery,
   refusalOf,
   requireAnswer,
@@ -80,7 +80,7 @@ function listingOf(kind: ListingPath, answers: readonly ParsedAnswer[], self: st
         Containers: itemsOf(answers, (each, node) => shownContainer(each, node, self), part('Containers')),
         Volumes: itemsOf(answers, (each, node) => shownVolume(each, node, self), part('Volumes')),
         // Entries of the build cache have no labels, so the hostname is in the field `Node`.
-        BuildCache: itemsOf(answers, (each, node) => ({ ...each, Node: nameOf(node) }), part('BuildCache')),
+        BuildCache: itemsOf(answers, (each, node) => ({ ...each, Node: hostnameOrId(node) }), part('BuildCache')),
         BuilderSize: sum(answers, 'BuilderSize'),
       }
       return diskUsage(lists, target.minor ?? PEER_MINOR, flagParameter(target, 'verbose'))
@@ -134,7 +134,7 @@ function joined(answers: readonly ParsedAnswer[], name: string): readonly unknow
 }
 
 function labelled(object: JsonObject, node: Node): JsonObject {
-  return { ...object, Labels: { ...asObject(object.Labels), [NODE_LABEL]: nameOf(node) } }
+  return { ...object, Labels: { ...asObject(object.Labels), [NODE_LABEL]: hostnameOrId(node) } }
 }
 
 /**
@@ -146,12 +146,12 @@ function shownContainer(container: JsonObject, node: Node, self: string): JsonOb
   const names = asList(container.Names).map(asText)
   return {
     ...labelled(container, node),
-    Names: isTask || node.id === self ? names : names.map((name) => `/${nameOf(node)}${name}`),
+    Names: isTask || node.id === self ? names : names.map((name) => `/${hostnameOrId(node)}${name}`),
   }
 }
 
 /** Volumes with the same name on two nodes are different volumes, so those of other nodes are shown as `node/name`. */
 function shownVolume(volume: JsonObject, node: Node, self: string): JsonObject {
   const name = asText(volume.Name)
-  return { ...labelled(volume, node), Name: node.id === self ? name : `${nameOf(node)}/${name}` }
+  return { ...labelled(volume, node), Name: node.id === self ? name : `${hostnameOrId(node)}/${name}` }
 }

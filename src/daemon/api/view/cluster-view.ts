@@ -27,7 +27,7 @@ import { eventFormat } from '../http/event-format.ts'
 import { callerHeader } from '../http/passed-headers.ts'
 import { type RawRequest, readRawBody } from '../http/raw-request.ts'
 import { type ManagerState, requireManager } from '../node-state.ts'
-import { type ClusterEngines, isNamed, type NodeAnswer, nameOf, readyNodes } from './cluster-engines.ts'
+import { type ClusterEngines, hostnameOrId, isNamed, type NodeAnswer, readyNodes } from './cluster-engines.ts'
 import { streamClusterEvents } from './cluster-events.ts'
 import { listingPath, sendListing } from './cluster-listings.ts'
 import { projectReference } from './project-names.ts'
@@ -274,12 +274,12 @@ function chosenPlace(
   const isSame = new Set(known.map(({ body }) => asText(asObject(tryJson(body)).Id))).size === 1
   const one = image ? (own ?? (image.isRead && isSame ? first : undefined)) : undefined
   if (known.length > 1 && !one) {
-    const names = known.map(({ node }) => `${nameOf(node)}/${reference}`).join(', ')
+    const names = known.map(({ node }) => `${hostnameOrId(node)}/${reference}`).join(', ')
     throw new CodedError('AMBIGUOUS', `${what} ${reference} is on more than one node: choose one of ${names}`)
   }
   const chosen = one ?? first
   if (chosen) return { engine: chosen.engine, nodeId: chosen.node.id }
-  const silent = answers.filter(({ status }) => status === 0).map(({ node }) => nameOf(node))
+  const silent = answers.filter(({ status }) => status === 0).map(({ node }) => hostnameOrId(node))
   const doubt = silent.length === 0 ? '' : ` (no answer from ${silent.join(', ')})`
   throw new CodedError('NO_SUCH_OBJECT', `No such ${what}: ${reference}${doubt}`)
 }

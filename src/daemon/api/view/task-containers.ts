@@ -12,7 +12,7 @@ import { isDown } from '../../../manager/tasks/slots.ts'
 import { taskLabels } from '../../../worker/docker/container-body.ts'
 import type { JsonObject } from '../../engine/engine-json.ts'
 import { flagParameter } from '../http/call.ts'
-import { NODE_LABEL, nameOf } from './cluster-engines.ts'
+import { hostnameOrId, NODE_LABEL } from './cluster-engines.ts'
 
 const FILTERS = ['id', 'name', 'label', 'status', 'is-task', 'ancestor']
 const NEVER = '0001-01-01T00:00:00Z'
@@ -118,7 +118,11 @@ function commandOf({ spec }: Task): readonly string[] {
 
 function labelsOf(view: StoreView, task: Task): Labels {
   const node = view.get('node', task.nodeId)
-  return { ...task.spec.ContainerSpec?.Labels, ...taskLabels(task), [NODE_LABEL]: node ? nameOf(node) : task.nodeId }
+  return {
+    ...task.spec.ContainerSpec?.Labels,
+    ...taskLabels(task),
+    [NODE_LABEL]: node ? hostnameOrId(node) : task.nodeId,
+  }
 }
 
 function networksOf(view: StoreView, { attachments }: Task): JsonObject {

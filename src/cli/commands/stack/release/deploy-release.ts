@@ -21,13 +21,7 @@ import { sendableStopSeconds, stoppedByPlan } from '../stop-time.ts'
 import { awaitRelease } from './await-release.ts'
 import type { ReleaseFlags } from './release-flags.ts'
 import { ReleaseWatch } from './release-watch.ts'
-import {
-  fitsOneRequest,
-  isNewObject,
-  type SentRequest,
-  StackReleases,
-  sentObjects,
-} from './stack-releases.ts'
+import { fitsOneRequest, isNewObject, type SentRequest, StackReleases, sentObjects } from './stack-releases.ts'
 
 /**
  * The most times that a deployment is planned while it conflicts with other deployments. A few attempts are enough, because each conflict

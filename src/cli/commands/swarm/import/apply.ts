@@ -6,7 +6,6 @@ import type { InfoJson, NodeJson, SecretJson, ServiceJson, SwarmJson } from '../
 import type { NodeSpec, SwarmSpec } from '../../../../api/spec.ts'
 import { diffSpecs } from '../../../../api/specs/spec-diff.ts'
 import { ANY_STACK, type PlannedAction, type StackPlan } from '../../../../api/stacks/stack-plan.ts'
-import { errorMessage } from '../../../../lib/errors.ts'
 import { cut, ValueError } from '../../../../lib/go-text/strconv.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import type { Context } from '../../../command.ts'
@@ -23,10 +22,10 @@ import { hasChanges, planText, type ShownAction } from '../../stack/plan-text.ts
 import { type Deployed, waitForServices } from '../../stack/wait.ts'
 import { updateSwarm } from '../flags.ts'
 import { besideIngress, type ListedNetwork } from './beside-ingress.ts'
-import { type DataPlan, type DataTarget, planData, type VolumeClaim } from './data-plan.ts'
+import { type DataPlan, type DataTarget, planData } from './data-plan.ts'
 import { notTaken } from './not-taken.ts'
 import { only } from './only.ts'
-import { isUnsupported, ownVolumes, volumeRecords } from './read-swarm.ts'
+import { ownVolumes, volumeRecords } from './read-swarm.ts'
 import { openSecrets, readPassphrase } from './sealed-secrets.ts'
 import { readSwarmFile, type SwarmFile, type SwarmSettings } from './swarm-file.ts'
 import { wantedOf } from './wanted.ts'
@@ -53,36 +52,28 @@ export async function applyImport(context: Context, flags: Flags, path: string):
       volumes: await ownVolumes(client),
     },
   }
-  const prepare = async (data: DataPlan) => {
-    const desired = wantedOf(data.file, contents)
-    const plan = await makePlan(client, ANY_STACK, wantedStack(desired))
-    return { data, desired, plan, settings: settingChanges(data.file, swarm, nodes) }
-  }
-  let work = await prepare(planData(file, target))
+  const data = planData(file, target)
+  const desired = wantedOf(data.file, contents)
+  const plan = await makePlan(client, ANY_STACK, wantedStack(desired))
+  const settings = settingChanges(data.file, swarm, nodes)
 
-  const shown = { ...work.plan, Actions: [...work.settings.map(({ action }) => action), ...work.plan.Actions] }
+  const shown = { ...plan, Actions: [...settings.map(({ action }) => action), ...plan.Actions] }
   context.stdout.write(planText(shown, context.pasteable, path))
   const known = new Set(target.services.keys())
   writeList(context, 'Not taken over, or otherwise here', [
     ...notTaken(file, { swarm, nodes, services: known }),
     ...[...file.networks.keys()].flatMap((name) => moved.notes.get(name) ?? []),
   ])
-  writeList(context, 'Services with data', work.data.notes)
+  writeList(context, 'Services with data', data.notes)
   // The warnings go to stdout, where the confirmation prompt follows. With --yes they go to stderr, because nobody may be reading stdout.
   const warned = flags.on('yes') ? context.stderr : context.stdout
-  for (const text of work.data.warnings) warned.write(context.pasteable(`Warning: ${text}\n`))
-  if (!hasChanges(shown)) return await waitForImported(context, flags, work.data, [], services)
+  for (const text of data.warnings) warned.write(context.pasteable(`Warning: ${text}\n`))
+  if (!hasChanges(shown)) return await waitForImported(context, flags, data, [], services)
   if (!flags.on('yes') && !(await confirm(context, '\nMake these changes? [y/N] '))) {
     throw new CliError('Nothing was changed.')
   }
 
-  const refusal = await sendClaims(client, work.data.claims)
-  if (refusal !== undefined) {
-    context.stderr.write(`This cluster cannot be told where data is (${refusal}), so the services get constraints.\n`)
-    work = await prepare(planData(file, { ...target, records: undefined }))
-    writeList(context, 'Services with data', work.data.notes)
-  }
-  const { data, desired, plan, settings } = work
+  for (const body of data.claims) await client.text('POST', '/swarmd/volume-claims', { body })
   for (const setting of settings) await setting.apply(context, client)
   const deployed = await applyPlan(context, client, desired, withoutEqualServices(plan), {
     sendAuth: flags.on('with-registry-auth'),
@@ -114,17 +105,6 @@ async function waitForImported(
 function writeList(context: Context, title: string, lines: readonly string[]): void {
   if (lines.length > 0)
     context.stdout.write(context.pasteable(`\n${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`))
-}
-
-/** @returns the daemon's error message if the cluster does not accept volume claims */
-async function sendClaims(client: ApiClient, claims: readonly VolumeClaim[]): Promise<string | undefined> {
-  try {
-    for (const body of claims) await client.text('POST', '/swarmd/volume-claims', { body })
-    return undefined
-  } catch (error) {
-    if (isUnsupported(error)) return errorMessage(error)
-    throw error
-  }
 }
 
 /** Leaves out services that would not change, which saves a request for each of them. */

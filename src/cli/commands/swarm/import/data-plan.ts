@@ -24,7 +24,7 @@ import {
 import type { SwarmFile } from './swarm-file.ts'
 
 export interface DataTarget {
-  /** the cluster's volume records; undefined if the cluster does not support volume claims */
+  /** the cluster's volume records; undefined on a Docker Engine */
   readonly records: readonly VolumeJson[] | undefined
   /** the existing services, by name */
   readonly services: ReadonlyMap<string, ServiceSpec>
@@ -138,7 +138,7 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
 
 /**
  * Whether a task stays on the node that has this mount's data. Unless labels say otherwise, a task stays for a volume but not for a bind
- * mount. The managers use the same rule, except in a cluster that was upgraded from a version without volume records.
+ * mount. The managers use the same rule.
  */
 function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
   return labelledToStay(isBind, labels, own, cluster) ?? !isBind

@@ -14,7 +14,7 @@ import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../
 import type { WantedNetwork } from '../../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
-import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
+import { type ApiClient, orUndefined } from '../../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../../docker/cluster-view.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
@@ -177,19 +177,9 @@ function chosenPorts({ Spec, Endpoint }: ServiceJson): readonly string[] {
     })
 }
 
-/** Whether the daemon refused a request below /swarmd/ because it is a Docker Engine, or its cluster takes no claims of volumes. */
-export function isUnsupported(error: unknown): boolean {
-  return error instanceof DaemonError && (error.status === 404 || error.status === 501)
-}
-
-/** The volumes of all nodes; undefined if the daemon has no records of them. */
-export async function volumeRecords(client: ApiClient): Promise<readonly VolumeJson[] | undefined> {
-  try {
-    return await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes')
-  } catch (error) {
-    if (isUnsupported(error)) return undefined
-    throw error
-  }
+/** The volumes of all nodes; undefined on a Docker Engine. */
+export function volumeRecords(client: ApiClient): Promise<readonly VolumeJson[] | undefined> {
+  return orUndefined(client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes'))
 }
 
 /** The names of the volumes on the daemon's own node. */

@@ -162,8 +162,7 @@ class ProxyLog {
       this.#isOver = true
       await this.#chunks.return?.()
       // An unreachable node is reported only if its proxy may still run, because ended tasks stay in the task history for long.
-      if (mayRun(this.#task) || errorCode(error) !== 'NODE_UNREACHABLE')
-        this.#problem = errorMessage(error)
+      if (mayRun(this.#task) || errorCode(error) !== 'NODE_UNREACHABLE') this.#problem = errorMessage(error)
     }
   }
 

@@ -20,7 +20,7 @@ import { acceptUpgrade, UPGRADED } from '../../http/raw-request.ts'
 import { managerRoute, type Route, rawRoute } from '../../http/router.ts'
 import { requireManager } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { ClusterEngines, nameOf } from '../../view/cluster-engines.ts'
+import { ClusterEngines } from '../../view/cluster-engines.ts'
 import { containerPath, enterTask, upgradeAtNode } from '../../view/task-access.ts'
 
 const FORWARD = '/swarmd/services/{id}/forward'

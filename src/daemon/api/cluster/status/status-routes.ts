@@ -81,8 +81,7 @@ async function answer(server: ServerContext, call: Call): Promise<void> {
   }
   const state = requireManager(call.state())
   // The request goes to the leader, because only the leader knows which managers are reachable.
-  if (hasLeader && !state.isLeader)
-    await server.onLeader(call, send)
+  if (hasLeader && !state.isLeader) await server.onLeader(call, send)
   else await send(state)
 }
 

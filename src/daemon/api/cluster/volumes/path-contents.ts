@@ -15,7 +15,7 @@ import type { StreamAccess } from '../../cluster-access.ts'
 import { sendJson } from '../../http/call.ts'
 import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
-import { ClusterEngines, nameOf, readyNodes } from '../../view/cluster-engines.ts'
+import { ClusterEngines, hostnameOrId, readyNodes } from '../../view/cluster-engines.ts'
 
 const MAX_PATHS = 50
 const MEASURE_WITHIN_MS = 2_000
@@ -75,7 +75,7 @@ export async function askForContents(
       .map(asObject)
       .map((one) => ({
         NodeID: node.id,
-        Node: nameOf(node),
+        Node: hostnameOrId(node),
         Path: asText(one.Path),
         SizeBytes: Number(one.SizeBytes),
       })),

@@ -24,7 +24,7 @@ import { parseLineage } from '../../../../api/volumes/lineage.ts'
 import { isAnonymousName } from '../../../../api/volumes/project-names.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
-import { findVolume, matchingVolumes, requireVolumeRecords } from '../../../../manager/control/volumes/volumes.ts'
+import { findVolume, matchingVolumes } from '../../../../manager/control/volumes/volumes.ts'
 import { find } from '../../../../manager/store/lookup.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { isDown } from '../../../../manager/tasks/slots.ts'
@@ -275,7 +275,6 @@ async function passOn(
   placeOf: typeof backupPlace,
   part = 'archive',
 ): Promise<void> {
-  requireVolumeRecords(view)
   const { nodeId, name, options } = placeOf(view, call.id)
   const shown = `node ${nodeName(view, nodeId)}`
   if (isDown(view.get('node', nodeId))) throw new CodedError('CONFLICT', `${shown} is down`)
