@@ -338,7 +338,11 @@ t.test('a rollback names no error of the tasks that had the old spec long ago', 
 t.test('the wait for a volume that is out of reach ends soon, in whatever words', async (t) => {
   const lost = 'waiting for the volume a, which has left its node since the backup, and no node has reported it'
   const older = [task('pending', 'running', lost, { NodeID: '' })]
-  t.match(stageAfter([older, older], {}, MINUTE_MS), { kind: 'failed', reason: lost }, 'a stored task without a typed wait')
+  t.match(
+    stageAfter([older, older], {}, MINUTE_MS),
+    { kind: 'failed', reason: lost },
+    'a stored task without a typed wait',
+  )
   const typed = (For: 'volume' | 'volume-move') => {
     const Status = { State: 'pending', Err: 'other words', Wait: { For } } as const
     const tasks = [task('pending', 'running', '', { NodeID: '', Status })]

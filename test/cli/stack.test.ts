@@ -2,9 +2,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
 import { createHash } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { createServer, request } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
 import { LIMITS } from '../../src/api/limits.ts'
@@ -15,6 +13,7 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { compareText } from '../../src/lib/text/compare-text.ts'
 import { ask } from '../support/api-client.ts'
 import { NODE_ID } from '../support/api-cluster.ts'
+import { asDockerEngine } from '../support/as-docker-engine.ts'
 import { aService, aTask, statusOf } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 import { quickOrFull } from '../support/soak.ts'
@@ -35,19 +34,8 @@ async function serve(test: Test, isManager = true) {
     socket,
     cluster,
     write,
-    /** From now on, commands reach the cluster as they would a Docker Engine, which has no routes below /swarmd/. */
     withoutReleases: async () => {
-      const engine = createServer((asked, response) => {
-        const { method, url: path = '', headers } = asked
-        if (path.includes('/swarmd/')) return void response.writeHead(404).end('page not found')
-        const passed = request({ socketPath: socket, method, path, headers }, (answer) =>
-          answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
-        )
-        asked.pipe(passed)
-      })
-      await once(engine.listen(join(folder, 'engine.sock')), 'listening')
-      test.teardown(() => void engine.close().closeAllConnections())
-      environment.DOCKER_HOST = `unix://${folder}/engine.sock`
+      environment.DOCKER_HOST = await asDockerEngine(test, socket)
     },
     service: (name: string) => cluster.store.byName('service', name)!,
     stack: (words: readonly string[], stdin = '', more: Readonly<Record<string, string>> = {}) =>

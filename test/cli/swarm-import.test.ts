@@ -5,24 +5,24 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
-import type { Cluster } from '../../src/api/objects.ts'
 import { nodeInfoOf } from '../../src/manager/placement/cluster-map.ts'
 import { volumeFilter } from '../../src/manager/volumes/placement/volume-filter.ts'
+import { asDockerEngine } from '../support/as-docker-engine.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
 import { serveSwarm } from '../support/served-api.ts'
 import { type Ran, swarmctl } from './compose-run.ts'
 
 type Test = Pick<typeof t, 'teardown'>
 
-async function serve(test: Test, Hostname = 'n1', over: Partial<Cluster> = {}) {
+async function serve(test: Test, Hostname = 'n1', isEngine = false) {
   const { folder, socket, cluster } = await serveSwarm(test)
   const description = { Hostname }
   const made = cluster.store.cluster()!
   cluster.apply([
-    { kind: 'update', object: { ...made, volumesStay: true, ...over }, expectedVersion: made.meta.version },
+    { kind: 'update', object: { ...made, volumesStay: true }, expectedVersion: made.meta.version },
     { kind: 'create', object: aNode('worker', { spec: { Role: 'worker', Availability: 'active' }, description }) },
   ])
-  const environment = { HOME: folder, DOCKER_HOST: `unix://${socket}` }
+  const environment = { HOME: folder, DOCKER_HOST: isEngine ? await asDockerEngine(test, socket) : `unix://${socket}` }
   const run = (words: readonly string[], stdin = ''): Promise<Ran> => swarmctl(words, environment, stdin)
   return {
     cluster,
@@ -236,15 +236,15 @@ t.test('a network in the subnet of the ingress network gets a free one, and keep
   t.match(await to.must(...apply), 'nothing to do')
 })
 
-t.test('a cluster in which slots do not return gets a constraint instead, and keeps it', async (t) => {
+t.test('a Docker Swarm, in which slots do not return, gets a constraint instead, and keeps it', async (t) => {
   const { file } = await withData(t)
-    const to = await serve(t, 'n3', { volumesStay: false })
-    const { exitCode, stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
-    t.equal(exitCode, 0, stderr)
-    t.match(stdout, 'db: pinned to its data on n1')
-    const { TaskTemplate } = to.cluster.store.byName('service', 'db')!.spec
-    t.strictSame(TaskTemplate?.Placement?.Constraints, ['node.hostname == n1'])
-    t.match(await to.must('swarm', 'import', '--apply', file), 'nothing to do')
+  const to = await serve(t, 'n3', true)
+  const { exitCode, stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '--timeout', '1ms'])
+  t.equal(exitCode, 0, stderr)
+  t.match(stdout, 'db: pinned to its data on n1')
+  const { TaskTemplate } = to.cluster.store.byName('service', 'db')!.spec
+  t.strictSame(TaskTemplate?.Placement?.Constraints, ['node.hostname == n1'])
+  t.match(await to.must('swarm', 'import', '--apply', file), 'nothing to do')
 })
 
 t.test('a file of format 1 is imported whole, with a warning about its data', async (t) => {

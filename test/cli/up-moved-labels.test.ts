@@ -34,8 +34,7 @@ const stackOf = (...specs: readonly ServiceSpec[]) =>
 
 /** The first `up` of the service `app`, which Compose has run on the node `old`. */
 function moved(given: ServiceSpec, { Action = 'create', others = [] as ServiceSpec[] } = {}) {
-  const plan = { Actions: [{ Kind: 'service', Name: 'app', Action, Changes: [] }],
-  } as unknown as StackPlan
+  const plan = { Actions: [{ Kind: 'service', Name: 'app', Action, Changes: [] }] } as unknown as StackPlan
   const installation = { containers: [{ service: 'app', node: 'old', hostname: '', endedMs: 0 }] }
   const move = { exposed: new Map([['app', ['80']]]), current: [], installation, nodes: ['old', 'new'] }
   const desired = withMovedLabels(stackOf({ Name: 'app', ...given }, ...others), plan, move)

@@ -742,7 +742,10 @@ t.test('events of the engine and of the cluster are one stream', async (t) => {
 t.test('a change of leader is an event of both nodes', async (t) => {
   const { socket, cluster, server } = await serveSwarm(t)
   cluster.apply([
-    { kind: 'create', object: aNode('m2', { manager: { raftId: '2', address: 'm2:2377', featureLevel: OLDEST_LEVEL } }) },
+    {
+      kind: 'create',
+      object: aNode('m2', { manager: { raftId: '2', address: 'm2:2377', featureLevel: OLDEST_LEVEL } }),
+    },
   ])
   const stream = await open(socket, '/events')
   await stream.until(/container/)

@@ -217,7 +217,7 @@ t.test('case 9: the leader checks a forwarded request by its caller, whatever th
 })
 
 t.test('the leader refuses a caller that it cannot read, and a nameless one', async (t) => {
-  const { leader, follower } = await withUser(t)
+  const { follower } = await withUser(t)
   const control = follower.cluster.leaderSocket
   const status = async (headers: Record<string, string>) =>
     (await ask(control, 'GET', '/forwarded/swarm/unlockkey', { headers })).status

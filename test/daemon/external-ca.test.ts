@@ -1,6 +1,5 @@
 // Certificates from an external CA, over real HTTPS: joins, renewals, and rotations to its root and away from it.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { X509Certificate } from 'node:crypto'
 import t from 'tap'
 import type { Cluster } from '../../src/api/objects.ts'
@@ -17,6 +16,7 @@ import { CertificateAuthority } from '../../src/manager/ca/certificate-authority
 import { createCluster, createFirstNode } from '../../src/manager/ca/create-cluster.ts'
 import { CfsslSigner } from '../../src/manager/ca/external-ca.ts'
 import { rotatedCluster } from '../../src/manager/ca/root-rotation.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { CfsslServer } from '../support/cfssl-server.ts'
 

@@ -40,14 +40,14 @@ async function serve(t: Test): Promise<ServedCluster> {
 }
 
 t.test('--grep comes before --tail and sees only the message', async (t) => {
-    const served = await serve(t)
-    const found = async (...flags: string[]): Promise<string> =>
-      (await served.swarmctl(['service', 'logs', ...flags, 'web'])).stdout.replace(/^.*\| /gm, '')
-    t.equal(await found('--grep', 'error'), 'error 1\nerror 3\n')
-    t.equal(await found('--grep', '^error \\d$', '--ignore-case', '--tail', '2'), 'ERROR 2\nerror 3\n')
-    t.equal(await found('--grep', 'error', '--until', '3'), 'error 1\n')
-    t.equal(await found('--grep', '1970'), '')
-  })
+  const served = await serve(t)
+  const found = async (...flags: string[]): Promise<string> =>
+    (await served.swarmctl(['service', 'logs', ...flags, 'web'])).stdout.replace(/^.*\| /gm, '')
+  t.equal(await found('--grep', 'error'), 'error 1\nerror 3\n')
+  t.equal(await found('--grep', '^error \\d$', '--ignore-case', '--tail', '2'), 'ERROR 2\nerror 3\n')
+  t.equal(await found('--grep', 'error', '--until', '3'), 'error 1\n')
+  t.equal(await found('--grep', '1970'), '')
+})
 
 t.test('a bad pattern is refused with its cause', async (t) => {
   const served = await serve(t)

@@ -1,6 +1,5 @@
 // `swarm leave`, `node rm` and `node update --detach=false` through the API, and a worker's question on the control port.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
 import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
@@ -16,6 +15,7 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { PeerClient } from '../../src/lib/net/tls-request.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
@@ -191,7 +191,9 @@ t.test('without an answer, a worker judges by its tasks and its engine', async (
 })
 
 t.test('a manager’s refusal names its data, unless the cluster would end with it', async (t) => {
-  const api = await withData(t, { manager: { raftId: '2', address: '127.0.0.2:2377', featureLevel: OWN_FEATURE_LEVEL } })
+  const api = await withData(t, {
+    manager: { raftId: '2', address: '127.0.0.2:2377', featureLevel: OWN_FEATURE_LEVEL },
+  })
   api.cluster.become({ nodeId: 'a' })
   t.match(await swarmctl(api, 'swarm leave'), /as a manager[\s\S]*volume data[\s\S]*`swarmctl node demote a`/)
   const last = await withData(t)

@@ -39,9 +39,14 @@ function storeAsLabels({ cluster }: RbacApi): void {
   const users = cluster.store.list('user')
   const labels = users.map(({ name, certificate }) => {
     const { serial, root, until, addresses } = certificate!
-    return [`io.swarmctl-access.${name}`, `serial=${serial},root=${root},until=${until},address=${addresses[0]}`] as const
+    return [
+      `io.swarmctl-access.${name}`,
+      `serial=${serial},root=${root},until=${until},address=${addresses[0]}`,
+    ] as const
   })
-  const removals = users.map(({ id, meta }) => ({ kind: 'delete', objectKind: 'user', id, expectedVersion: meta.version }) as const)
+  const removals = users.map(
+    ({ id, meta }) => ({ kind: 'remove', objectKind: 'user', id, expectedVersion: meta.version }) as const,
+  )
   cluster.apply([relabelled(cluster.store.cluster()!, Object.fromEntries(labels)), ...removals])
 }
 

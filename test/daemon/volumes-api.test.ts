@@ -128,12 +128,6 @@ t.test('a recovery from the last copy of a lost volume cannot be stopped', async
 t.test('a claim of an import is stored once, and bad ones are refused', async (t) => {
   const claim = (body: object) => ask(socket, 'POST', '/swarmd/volume-claims', { body })
   const body = { Name: 'imported', Node: 'later', Slots: [{ Service: 'db', Slot: 1 }] }
-  t.match(await claim(body), { status: 501, text: /io.swarmctl.volumes=stay/ })
-  const upgraded = cluster.store.cluster()!
-  const object = { ...upgraded, volumesStay: true }
-  cluster.store.apply(cluster.store.index + 1, 0, [
-    [{ kind: 'update', object, expectedVersion: upgraded.meta.version }],
-  ])
   for (const Node of ['later', 'a']) t.match(await claim({ ...body, Node }), { status: 204 })
   t.equal(await swarmctl('volume ls --filter name=imported --format {{.Node}}:{{.Slots}}'), '0 later:db.1\n')
   for (const wrong of [{ Name: '' }, { Node: 'a/b' }, { Slots: [] }, { Slots: [{ Service: 'db', Slot: 0 }] }])

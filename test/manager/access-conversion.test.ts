@@ -1,7 +1,6 @@
 // The access labels of older versions become admin users.
 
 import t from 'tap'
-import { withAccess } from '../../src/api/rbac/remote-access.ts'
 import { ADMIN } from '../../src/api/rbac/rights.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -22,8 +21,11 @@ const certificate = {
   until: '2026-02-01T00:00:00Z',
   addresses: ['tcp://a:1', 'tcp://b:1'],
 }
+const labelOf = (name: string, root = certificate.root): Labels => ({
+  [`io.swarmctl-access.${name}`]: `serial=0A,root=${root},until=${certificate.until},address=tcp://a:1,others=tcp://b:1`,
+})
 const labelsFor = (names: readonly string[]): Labels =>
-  names.reduce<Labels>((labels, name) => withAccess(labels, name, certificate), { site: 'a' })
+  names.reduce<Labels>((labels, name) => ({ ...labels, ...labelOf(name) }), { site: 'a' })
 
 function apply(store: Store, transaction: Transaction): void {
   const [result] = store.apply(store.index + 1, nowMs, [transaction])
@@ -82,7 +84,7 @@ t.test('case 37: a forced cluster keeps its accesses and takes no new ones', asy
 })
 
 t.test('a certificate gives nothing after its end, or after the root was replaced', async (t) => {
-  const store = storeWith(8, { ...labelsFor(['alice']), ...withAccess({}, 'bob', { ...certificate, root: 'other' }) })
+  const store = storeWith(8, { ...labelsFor(['alice']), ...labelOf('bob', 'other') })
   const identity = { kind: 'user', name: 'alice', serial: '0A' } as const
   t.throws(() => rightsOf(store, { identity }, Date.parse(certificate.until)), { message: /expired at/ })
   t.throws(() => rights(store, 'bob'), { message: /another root certificate/ })
