@@ -9,7 +9,7 @@ import type { DataPlaneProblem } from '../api/networks/data-plane.ts'
 import { isOnlyManager, type ManagerAddress } from '../api/networks/manager-address.ts'
 import type { Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
-import { keptLogSettings, type TaskSocketKind } from '../api/settings/cluster-settings.ts'
+import { type TaskSocketKind } from '../api/settings/cluster-settings.ts'
 import type { NodeDescription } from '../api/spec.ts'
 import { Scope } from '../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
@@ -501,7 +501,8 @@ export class ClusterNode {
    * root that the cluster uses now.
    */
   #hasTrust({ trust }: ClusterMessage): boolean {
-    const { issuer, roots } = trust!
+    if (!trust) return true
+    const { issuer, roots } = trust
     const own = this.#identity.value.rootsPem.map(rootDigest)
     return rootDigest(this.#identity.parsed.issuerPem) === issuer && own.join() === roots.join()
   }
@@ -514,7 +515,7 @@ export class ClusterNode {
 
   #onCluster(message: ClusterMessage): void {
     this.#onRegistered()
-    const { role, taskSocket = 'swarmd', cleanUp, keptImages } = message
+    const { role, taskSocket, cleanUp, keptImages } = message
     this.#noted = this.#options.membershipFile
       .noteManagers(message.managers)
       .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not save the managers'))
@@ -522,8 +523,8 @@ export class ClusterNode {
     this.#taskSocket = taskSocket
     this.#keptImages = keptImages
     this.#recoveredImages = message.recoveredImages ?? []
-    this.#logs.set(message.keptLogs ?? keptLogSettings(undefined))
-    this.#cleanUp.set(cleanUp, keptImages && withVariantNames(keptImages))
+    this.#logs.set(message.keptLogs)
+    this.#cleanUp.set(cleanUp, withVariantNames(keptImages))
     if (role === this.managerRole.role && this.#hasTrust(message)) return
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')
     this.#renewer.requestRenewal()

@@ -25,16 +25,17 @@ const labelOf = (name: string, root = certificate.root): Labels => ({
   [`io.swarmctl-access.${name}`]: `serial=0A,root=${root},until=${certificate.until},address=tcp://a:1,others=tcp://b:1`,
 })
 const labelsFor = (names: readonly string[]): Labels =>
-  names.reduce<Labels>((labels, name) => ({ ...labels, ...labelOf(name) }), { site: 'a' })
+  Object.fromEntries([['site', 'a'], ...names.flatMap((name) => Object.entries(labelOf(name)))])
 
 function apply(store: Store, transaction: Transaction): void {
   const [result] = store.apply(store.index + 1, nowMs, [transaction])
   if (result?.kind === 'refused') throw new Error(result.message)
 }
 
-function storeWith(featureLevel: number, Labels: Labels): Store {
+/** The stored level is one from before users. */
+function storeWith(Labels: Labels): Store {
   const store = new Store()
-  apply(store, [{ kind: 'create', object: aCluster({ featureLevel, spec: { Name: 'default', Labels } }) }])
+  apply(store, [{ kind: 'create', object: aCluster({ featureLevel: 5, spec: { Name: 'default', Labels } }) }])
   return store
 }
 
@@ -42,14 +43,13 @@ const due = (store: Store) => new AccessConversion().reconcile(store, 'cluster',
 const rights = (store: Store, name: string) =>
   rightsOf(store, { identity: { kind: 'user', name, serial: '0A' } }, nowMs)
 
-t.test('nothing is proposed below level 9, or without access labels', async (t) => {
-  t.same(due(storeWith(8, labelsFor(['alice']))), [])
-  t.same(due(storeWith(9, labelsFor([]))), [])
+t.test('nothing is proposed without access labels', async (t) => {
+  t.same(due(storeWith(labelsFor([]))), [])
 })
 
 t.test('every access is an admin before, during and after the conversion', async (t) => {
   const names = ['alice', 'Alice', ...Array.from({ length: 250 }, (_, at) => `user${at}`)]
-  const store = storeWith(9, { ...labelsFor(names), 'io.swarmctl-access.broken': 'x' })
+  const store = storeWith({ ...labelsFor(names), 'io.swarmctl-access.broken': 'x' })
   const admins = () => names.filter((name) => rights(store, name).role === 'admin').length
   const counts = [admins()]
   for (let [next] = due(store); next; [next] = due(store)) {
@@ -63,7 +63,7 @@ t.test('every access is an admin before, during and after the conversion', async
 })
 
 t.test('a label never raises a stored user', async (t) => {
-  const store = storeWith(9, labelsFor(['ci']))
+  const store = storeWith(labelsFor(['ci']))
   apply(store, [
     { kind: 'create', object: newUser({ name: 'ci', rights: { role: 'viewer' }, certificate }, 'id', nowMs) },
   ])
@@ -73,7 +73,7 @@ t.test('a label never raises a stored user', async (t) => {
 })
 
 t.test('case 37: a forced cluster keeps its accesses and takes no new ones', async (t) => {
-  const store = storeWith(8, labelsFor(['alice']))
+  const store = storeWith(labelsFor(['alice']))
   const manager = { raftId: 'r', address: 'a:2377', featureLevel: 9 }
   apply(store, forcedChanges(store, 'node', manager, { Labels: labelsFor(['revoked']) }, random))
   for (const transaction of due(store)) apply(store, transaction)
@@ -84,7 +84,7 @@ t.test('case 37: a forced cluster keeps its accesses and takes no new ones', asy
 })
 
 t.test('a certificate gives nothing after its end, or after the root was replaced', async (t) => {
-  const store = storeWith(8, { ...labelsFor(['alice']), ...labelOf('bob', 'other') })
+  const store = storeWith({ ...labelsFor(['alice']), ...labelOf('bob', 'other') })
   const identity = { kind: 'user', name: 'alice', serial: '0A' } as const
   t.throws(() => rightsOf(store, { identity }, Date.parse(certificate.until)), { message: /expired at/ })
   t.throws(() => rights(store, 'bob'), { message: /another root certificate/ })

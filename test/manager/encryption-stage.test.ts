@@ -5,7 +5,6 @@ import type { EncryptionStage } from '../../src/api/networks/cluster-encryption.
 import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
 import { encryptionStatus } from '../../src/manager/membership/encryption-stage.ts'
 import { encryptionHints } from '../../src/manager/problems/encryption.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { listed } from './support/problem-watch.ts'
@@ -37,8 +36,8 @@ async function ask(c: SmallCluster, value: string): Promise<EncryptionStage> {
   return encryptionStatus(c.store).Stage
 }
 
-async function newCluster(featureLevel: number = OWN_FEATURE_LEVEL): Promise<SmallCluster> {
-  const c = await start(replicatedSpec(1), { featureLevel })
+async function newCluster(): Promise<SmallCluster> {
+  const c = await start(replicatedSpec(1))
   for (const [at, id] of NODES.entries()) await c.changeNode(id, () => ({ dataPathAddress: `10.0.0.${at + 1}` }))
   await allReport(c, 'off')
   return c
@@ -61,7 +60,6 @@ t.test('each step waits for all nodes, in both directions', async (t) => {
 t.test('no node sends through WireGuard while another cannot receive there, and the way back stays open', async (t) => {
   const faults: readonly (readonly [RegExp, (c: SmallCluster) => Promise<unknown>])[] = [
     [/n3 is down/, (c) => c.takeDown('n3')],
-    [/n3 runs an older swarmd/, (c) => c.changeNode('n3', () => ({ olderLevel: 12 }))],
     [
       /n3 cannot encrypt: no module/,
       (c) => report(c, 'n3', 'handshakes', { encryptionKeys: [], encryptionProblem: 'no module' }),

@@ -2,11 +2,11 @@
 
 import t from 'tap'
 import { PIN_LABEL, ROLLOUT_LABEL } from '../../src/api/cluster/rollout.ts'
-import { LEVELS, requireLevel } from '../../src/api/feature-levels.ts'
+import { OLDEST_LEVEL, requireLevel } from '../../src/api/feature-levels.ts'
 import type { Node } from '../../src/api/objects.ts'
 import { settingsAndAccesses } from '../../src/api/settings/cluster-settings.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { admitLevel, FeatureLevel, levelToRecord } from '../../src/manager/membership/feature-level.ts'
+import { admitLevel, FeatureLevel } from '../../src/manager/membership/feature-level.ts'
 import { forcedChanges } from '../../src/manager/membership/forced-cluster.ts'
 import { rolloutHints } from '../../src/manager/problems/rollout-hints.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
@@ -14,7 +14,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { type StoreEvent, type Transaction, updateTo } from '../../src/manager/store/types.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 
-const OLD = LEVELS.rbac - 1
+const OLD = OLDEST_LEVEL
 const record = (id: string, featureLevel: number): Node['manager'] => ({ raftId: id, address: id, featureLevel })
 
 for (const [how, manager] of [
@@ -45,10 +45,10 @@ for (const [how, manager] of [
   })
 }
 
-function upgraded(Labels: Readonly<Record<string, string>>): Store {
+function upgraded(Labels: Readonly<Record<string, string>>, featureLevel = OLD): Store {
   const store = new Store()
   const manager = aNode('m1', { role: 'manager', manager: record('m1', OWN_FEATURE_LEVEL) })
-  const cluster = aCluster({ featureLevel: OLD })
+  const cluster = aCluster({ featureLevel })
   store.restore(1, [{ ...cluster, spec: { ...cluster.spec, Labels } }, manager])
   return store
 }
@@ -66,22 +66,16 @@ t.test('the level rises only when the pin ends', async (t) => {
   t.equal(store.cluster()?.featureLevel, OWN_FEATURE_LEVEL)
 })
 
-t.test('a forced cluster keeps a pinned level, and raises any other', async (t) => {
+t.test('a forced cluster keeps a pinned level at the oldest one, and raises any other', async (t) => {
   const levels = [{ [PIN_LABEL]: '1' }, {}].map((labels) => {
-    const store = upgraded(labels)
+    const store = upgraded(labels, 11)
     store.apply(2, 0, [forcedChanges(store, 'm1', record('m1', OWN_FEATURE_LEVEL)!, {}, new SeededRandom(1))])
     return [store.cluster()?.featureLevel, store.get('node', 'm1')?.manager?.featureLevel]
   })
   t.same(levels, [
-    [OLD, OLD],
+    [OLD, OWN_FEATURE_LEVEL],
     [OWN_FEATURE_LEVEL, OWN_FEATURE_LEVEL],
   ])
-})
-
-t.test('a record has the true level if the old version knows the pin, or the manager is older', async (t) => {
-  const pinned = upgraded({ [PIN_LABEL]: '1' }).cluster()!
-  t.equal(levelToRecord({ ...pinned, featureLevel: LEVELS.pin }, OWN_FEATURE_LEVEL), OWN_FEATURE_LEVEL)
-  t.equal(levelToRecord(pinned, OWN_FEATURE_LEVEL - 1), OWN_FEATURE_LEVEL - 1)
 })
 
 t.test('status names a rollback that has not ended, and offers --finish only without one', async (t) => {
@@ -101,7 +95,7 @@ t.test('a spec without labels keeps the pin', async (t) => {
 
 t.test('the refusal of a newer feature names the command that ends the pin', async (t) => {
   const refuse = (labels: Record<string, string>) => () =>
-    requireLevel(upgraded(labels).cluster(), LEVELS.rbac, 'a user')
+    requireLevel(upgraded(labels).cluster(), OWN_FEATURE_LEVEL, 'a feature')
   t.throws(refuse({ [PIN_LABEL]: '1' }), { message: /swarmctl cluster upgrade --finish/ })
   t.throws(refuse({}), { message: /upgrade swarmd on every manager first, and start any manager that is down$/ })
 })

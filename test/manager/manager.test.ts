@@ -1,8 +1,6 @@
 // One manager alone, with a disk in memory: how it manages its own consensus member.
 
 import t from 'tap'
-import { PIN_LABEL } from '../../src/api/cluster/rollout.ts'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { Cluster } from '../../src/api/objects.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
@@ -13,7 +11,6 @@ import { encodeEntry, encodeTransaction } from '../../src/manager/store/entry.ts
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
-import { updateTo } from '../../src/manager/store/types.ts'
 import { bootstrapState } from '../../src/raft/core.ts'
 import { encodeEnvelope } from '../../src/raft/proposal-envelope.ts'
 import { SimulatedDisk } from '../sim/world/disk.ts'
@@ -79,7 +76,7 @@ t.test('a manager that one member refuses asks the next; a permanent error ends 
       manager,
       raftId: 'n1-1',
       address: '127.0.0.1:2377',
-      featureLevel: 1,
+      featureLevel: OWN_FEATURE_LEVEL,
       joined: false,
       managers: () => managers,
       ask: async ({ nodeId }, what) => {
@@ -128,7 +125,7 @@ t.test(
     })
     await first.stop()
 
-    const before = (manager: Manager) => manager.beginAnew(7, {}, oldest)
+    const before = (manager: Manager) => manager.beginAnew(OWN_FEATURE_LEVEL, {}, oldest)
     const back = await startManager(clock, disk, undefined, { raftId: 'n1-2', before })
     t.same(
       back.manager.store.list('service').map(({ id }) => id),
@@ -148,7 +145,7 @@ t.test('a manager that was removed from the consensus group is told so when it a
   const clock = new VirtualClock()
   const disk = new SimulatedDisk({ clock, random: new SeededRandom(2) })
   const { manager, stop } = await startManager(clock, disk, {})
-  const stranger = { nodeId: 'n2', raftId: 'n2-1', address: '127.0.0.2:2377', featureLevel: 1 }
+  const stranger = { nodeId: 'n2', raftId: 'n2-1', address: '127.0.0.2:2377', featureLevel: OWN_FEATURE_LEVEL }
   const answer = manager.members.refresh(stranger).then(() => undefined, errorCode)
   t.equal(await clock.wait(answer, 1_000), 'MEMBER_REMOVED')
   t.ok(manager.mayRefuseNode('n2'), 'a leader knows who is a manager')
@@ -162,7 +159,7 @@ t.test(
     const clock = new VirtualClock()
     const disk = new SimulatedDisk({ clock, random: new SeededRandom(2) })
     const anew = (manager: Manager) =>
-      manager.beginAnew(7, {
+      manager.beginAnew(OWN_FEATURE_LEVEL, {
         Labels: { b: 'new', c: 'new' },
         Orchestration: { TaskHistoryRetentionLimit: 2 },
         Dispatcher: { HeartbeatPeriod: 0 },
@@ -215,7 +212,7 @@ t.test(
       t.same(manager.raft.status().conf.voters, ['n1-2'])
       t.match(manager.store.get('node', 'n1'), {
         role: 'manager',
-        manager: { raftId: 'n1-2', address: '127.0.0.1:2377', featureLevel: 7 },
+        manager: { raftId: 'n1-2', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL },
       })
       for (const id of ['n2', 'n3'])
         t.match(manager.store.get('node', id), {
@@ -226,7 +223,7 @@ t.test(
       t.same(manager.store.get('node', 'w1'), worker)
       t.match(manager.store.get('release', release.id), { state: 'overtaken', reason: /was forced to go on/ })
       t.match(manager.store.cluster(), {
-        featureLevel: 7,
+        featureLevel: OWN_FEATURE_LEVEL,
         spec: {
           Labels: { a: 'old', b: 'new', c: 'new' },
           Orchestration: { TaskHistoryRetentionLimit: 2 },
@@ -256,7 +253,7 @@ t.test(
 t.test('a manager reports its address again if an entry with another one arrives after its start', async (t) => {
   const clock = new VirtualClock()
   const { manager, stop } = await startManager(clock, new SimulatedDisk({ clock, random: new SeededRandom(2) }), {})
-  const own = { raftId: 'n1-1', address: '127.0.0.1:2377', featureLevel: 1 }
+  const own = { raftId: 'n1-1', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL }
   const ask = () => Promise.reject(new Error('a leader asks nobody'))
   const member = new ConsensusMember({ ...own, manager, joined: true, managers: () => [], ask, clock, log: silentLog })
   const abort = new AbortController()
@@ -267,39 +264,6 @@ t.test('a manager reports its address again if an entry with another one arrives
   t.equal(stored(), '127.0.0.2:2377')
   await clock.advance(6_000)
   t.equal(stored(), own.address)
-  abort.abort()
-  await kept
-  await stop()
-})
-
-t.test('a manager keeps a level pinned for 0.3.0 in its record, and raises it as soon as the pin ends', async (t) => {
-  const clock = new VirtualClock()
-  const { manager, stop } = await startManager(clock, new SimulatedDisk({ clock, random: new SeededRandom(2) }), {})
-  const own = { raftId: 'n1-1', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL }
-  const old = LEVELS.pin - 1
-  const label = (Labels: Record<string, string>): Promise<unknown> => {
-    const cluster = manager.store.cluster()!
-    const changed = { ...cluster, featureLevel: old, spec: { ...cluster.spec, Labels } }
-    return clock.wait(manager.proposer.propose([updateTo(changed)]), 1_000, 'the labels')
-  }
-  const levels = (): readonly unknown[] => [
-    manager.store.get('node', 'n1')?.manager?.featureLevel,
-    manager.store.cluster()?.featureLevel,
-  ]
-  await label({ [PIN_LABEL]: '1' })
-  const ask = (): Promise<void> => Promise.reject(new Error('a leader asks nobody'))
-  const member = new ConsensusMember({ ...own, manager, joined: true, managers: () => [], ask, clock, log: silentLog })
-  const abort = new AbortController()
-  const kept = member.keep(abort.signal)
-  await clock.advance(6_000)
-  t.same(levels(), [old, old])
-  const byOldLeader = updateTo({ ...manager.store.get('node', 'n1')!, manager: own })
-  await clock.wait(manager.proposer.propose([byOldLeader]), 1_000, 'the record')
-  await clock.advance(6_000)
-  t.same(levels(), [old, old], 'a leader lowers what an older leader has stored for it')
-  await label({})
-  await clock.advance(200)
-  t.same(levels(), [OWN_FEATURE_LEVEL, OWN_FEATURE_LEVEL])
   abort.abort()
   await kept
   await stop()

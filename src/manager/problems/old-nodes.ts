@@ -18,7 +18,7 @@ export function refusedTexts(view: StoreView, node: Node): Texts & Pick<Finding,
   return {
     Summary: `${node.manager ? 'manager' : 'node'} ${nodeName(view, node.id)} is refused, because its swarmd${version ? ` ${version}` : ''} is older than ${OLDEST_VERSION}`,
     Cause: 'its containers keep running, so its tasks with data get no successor',
-    Advice: `Upgrade swarmd on that node; its tasks with data then go on. To give it up instead, stop its containers, ${demote}and run "swarmctl node rm --force ${nodeReference(view, node.id)}".${levelAdvice(view, node)}`,
+    Advice: `Upgrade swarmd on that node to this version; a package needs SWARMCTL_FORCE=1 in its environment for that. Its tasks with data then go on. To give it up instead, stop its containers, ${demote}and run "swarmctl node rm --force ${nodeReference(view, node.id)}".${levelAdvice(view, node)}`,
   }
 }
 
