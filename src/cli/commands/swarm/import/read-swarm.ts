@@ -14,7 +14,7 @@ import type { ConfigSpec, NodeSpec, SecretSpec, ServiceSpec } from '../../../../
 import type { WantedNetwork } from '../../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
-import { type ApiClient, orUndefined } from '../../../docker/client.ts'
+import { type ApiClient, DaemonError, orUndefined } from '../../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../../docker/cluster-view.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { SwarmFile, SwarmSettings } from './swarm-file.ts'
