@@ -255,6 +255,14 @@ t.test('after an election nodes are unknown, and none is down earlier than after
   t.same([cluster.state('n1'), cluster.state('n2')], ['ready', 'down'])
 })
 
+t.test('a worker is told to keep an unknown task running', async (t) => {
+  const cluster = await Dispatched.start(node('n1'))
+  const unknown = { desiredState: 'shutdown', unknownSince: '2026-01-01T00:00:00.000000000Z' } as const
+  await cluster.write([{ kind: 'create', object: assigned('t1', 'n1', { ...unknown, status: statusOf('running') }) }])
+  const worker = await cluster.session('n1')
+  t.match(worker.heardOf('assignments')[0]?.set.at(-1), { task: { id: 't1', desiredState: 'running' } })
+})
+
 t.test('a connection without a hello closes when the leadership ends', async (t) => {
   const cluster = await Dispatched.start(node('n1'))
   const early = await cluster.dial('n1')

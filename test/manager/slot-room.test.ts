@@ -122,7 +122,7 @@ t.test('the store refuses a neighbour the room that only a successor still has',
 t.test('a slot keeps its room from the end of its task until its successor has a node', (t) => {
   for (const [name, need] of Object.entries(NEEDS)) {
     for (const desiredState of ['ready', 'running'] as const) {
-      const b = new SchedulingBench(['n1'], 11)
+      const b = new SchedulingBench(['n1'])
       b.run('old', 'db', need)
       b.add('neighbour', name === 'max replicas' ? 'db' : 'web', { ...need, slot: 2 })
       b.report('old', 'failed')

@@ -37,7 +37,7 @@ export async function check(context: Context, flags: Flags, operands: readonly s
     },
     rows: probes.map((probe) => row('*network.checkContext', fieldsOf(probe))),
   })
-  if (answer.Untested?.length) context.stderr.write(untestedText(answer.Untested))
+  if (answer.Untested.length > 0) context.stderr.write(untestedText(answer.Untested))
   if (answer.Problems.length > 0) throw new CliError(answer.Problems.join('\n'))
 }
 

@@ -1,7 +1,7 @@
 // Checks the start of each session: whatever the leader has left out, the worker then has exactly what the leader's store implied.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Assigned, ManagerMessage, STANDBY_CALL, WorkerMessage } from '../../../src/api/messages/dispatcher.ts'
+import type { Assigned, ManagerMessage, STANDBY_CALL } from '../../../src/api/messages/dispatcher.ts'
 import { OBJECTS } from '../../../src/api/messages/resumption.ts'
 import { decode } from '../../../src/lib/encoding/codec.ts'
 import type { Connection } from '../../../src/lib/net/connection.ts'
