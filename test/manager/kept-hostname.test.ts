@@ -114,6 +114,7 @@ t.test('a task that has ended before the upgrade passes its name on', async (t) 
   const c = await started({ ...given, TaskTemplate: { ...given.TaskTemplate, RestartPolicy: { Condition: 'none' } } })
   const first = [running(c)[0]!.id.slice(0, 12)]
   await crash(c)
+  await c.clock.advance(1_000)
   await storeWithoutNames(c)
   await c.force('mq')
   t.same(await names(c), first)

@@ -245,7 +245,7 @@ t.test('a survey forgets no copy if the node cannot list them, and adds none dur
     ]
     return surveyNode(c.store, 'n2', { ...inventory(), ...over }, asked, context).changes.length
   }
-  const copies = [{ id: record(c).id, generations: [1] }]
+  const copies = [{ id: record(c).id, generations: [1], details: [] }]
   t.same([changes({ copies }), changes({ copies }, true)], [1, 0])
   await reportWithCopies(c, 'n2', [], copies)
   t.same([changes({}), changes({ problem: 'the engine does not answer' })], [1, 0])

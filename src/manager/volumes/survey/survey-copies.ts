@@ -33,7 +33,7 @@ export interface CopySurvey {
 }
 
 export function eachCopy(copies: readonly FoundCopies[]): readonly FoundCopy[] {
-  return copies.flatMap(({ id, generations, details = [] }) =>
+  return copies.flatMap(({ id, generations, details }) =>
     generations.map((generation, at) => ({
       id,
       generation,
