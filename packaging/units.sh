@@ -1,5 +1,6 @@
-# For the scripts of the deb and rpm packages. Placed into each of them by scripts/package.sh.
+# For the scripts of the deb and rpm packages, into which scripts/pack.sh places it, and for scripts/install.sh.
 sockets="swarmd-net.socket swarmd-net-plugin.socket"
+state=/var/lib/swarmd
 has_systemd() { [ -d /run/systemd/system ]; }
 
 start_units() {
@@ -9,8 +10,45 @@ start_units() {
   }
   systemctl daemon-reload
   systemctl start $sockets || :
-  # a running swarmd makes place for the new one; containers and connections stay
-  systemctl restart swarmd.service || echo "swarmd did not start: see \"journalctl -u swarmd\"." >&2
+  restart_swarmd || echo "swarmd did not start: see \"journalctl -u swarmd\"." >&2
+}
+
+# A running swarmd makes place for the new one; containers and connections stay. When all nodes are upgraded at once, managers that start
+# early would replace the tasks of the nodes that are still stopped.
+restart_swarmd() {
+  if [ -n "${SWARMCTL_FORCE:-}" ] && [ -f $state/swarm/membership.json ] && ! systemctl is-active --quiet swarmd.service; then
+    echo "swarmd stays stopped. When all nodes are upgraded, run \"systemctl start swarmd\" on the workers, then on all managers at once."
+  else
+    systemctl restart swarmd.service
+  fi
+}
+
+# This version does not work beside one before 0.9.0. The installed version stands for that of the other nodes, which a worker cannot list.
+refuse_old_cluster() {
+  [ -z "${SWARMCTL_FORCE:-}" ] || return 0
+  # apt and rpm leave out the folder of the archive's programs.
+  installed=$(PATH=/usr/local/bin:$PATH swarmd --version 2>/dev/null | sed 's/.* //')
+  case $installed in 0.[0-8].*) has_other_nodes || return 0 ;; *) return 0 ;; esac
+  cat >&2 <<END
+This node runs swarmd $installed in a cluster with other nodes, and the new version works only beside 0.9.0 or later. Nothing was changed.
+There are two ways:
+- With swarmctl 0.9.0, run "swarmctl cluster upgrade" and "swarmctl cluster upgrade --finish". Then install this version.
+- Run "systemctl stop swarmd" on all nodes at once; containers keep running. Install this version on each node with SWARMCTL_FORCE=1 in
+  the environment. Then run "systemctl start swarmd" on the workers, and on all managers at once. See the guide to upgrades first.
+If the managers have the new version already, install it here with SWARMCTL_FORCE=1.
+END
+  exit 1
+}
+
+# A swarmd that is stopped or locked tells nothing, but the data plane's journal names every node. It may also name a removed one.
+has_other_nodes() {
+  case $(PATH=/usr/local/bin:$PATH timeout 20 swarmctl -H unix:///run/swarmd/swarmd.sock info --format '{{.Swarm.LocalNodeState}} {{.Swarm.Nodes}}' 2>/dev/null) in
+    inactive* | 'active 1') return 1 ;;
+    'active '[1-9]*) return 0 ;;
+  esac
+  [ -f $state/swarm/membership.json ] || return 1
+  ! grep -q '"raftId": *""' $state/swarm/membership.json || return 0
+  [ "$(grep -ohs '"nodeId": *"[^"]*"' $state/swarm/membership.json $state/net/desired.jsonl | tr -d ' ' | sort -u | wc -l)" -gt 1 ]
 }
 
 # Released versions wrote this file when they were installed, and no package owns it.
@@ -35,12 +73,10 @@ replace_local_install() {
 # A node that vanishes from a swarm without a word costs the others its tasks, and a manager its vote.
 refuse_in_swarm() {
   [ -z "${SWARMCTL_FORCE:-}" ] || return 0
-  [ -n "$(find /var/lib/swarmd -name membership.json -print -quit 2>/dev/null)" ] || return 0
+  [ -n "$(find $state -name membership.json -print -quit 2>/dev/null)" ] || return 0
   echo "This node is in a swarm: run \"swarmctl swarm leave\" first, or remove the package with SWARMCTL_FORCE=1 in the environment." >&2
   exit 1
 }
-
-give_socket_back() { /usr/libexec/swarmctl/docker-socket engine >/dev/null || echo "/var/run/docker.sock was not given back: restart the engine." >&2; }
 
 name_socket_users() {
   has_systemd && systemctl is-active --quiet docker.service && command -v docker >/dev/null || return 0
@@ -52,13 +88,13 @@ name_socket_users() {
 }
 
 stop_units() {
-  give_socket_back
+  /usr/libexec/swarmctl/docker-socket engine >/dev/null || echo "/var/run/docker.sock was not given back: restart the engine." >&2
   name_socket_users
   if has_systemd; then
     systemctl stop swarmd.service $sockets swarmd-net.service swarmd-docker.socket swarmd-docker.service || :
   fi
   # network namespace, links and rules, while there is a program that can remove them
-  [ ! -d /var/lib/swarmd/net ] || /usr/bin/swarmd-net remove >/dev/null || echo "The data plane was not removed whole." >&2
+  [ ! -d $state/net ] || /usr/bin/swarmd-net remove >/dev/null || echo "The data plane was not removed whole." >&2
 }
 
 remove_state() {

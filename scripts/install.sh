@@ -3,6 +3,7 @@
 #   PREFIX   folder for the programs, default /usr/local
 #   DESTDIR  root folder for packaging: nothing is written outside of it, and nothing is started
 #   UNITS    folder for systemd's units, default /etc/systemd/system
+#   SWARMCTL_FORCE=1   also on a node of a cluster that is older than 0.9.0
 # A release archive contains Node.js as dist/node. Without it, the programs use the Node.js in PATH.
 set -eu
 cd "$(dirname "$0")/.."
@@ -33,6 +34,8 @@ if [ -f dist/node ]; then
 else
   node=$(command -v node) || fail "Node.js 20.19 or newer is needed, and no node is in PATH"
 fi
+. packaging/units.sh
+[ -n "$dest" ] || [ "$(id -u)" != 0 ] || PATH=$prefix/bin:$PATH refuse_old_cluster
 
 # Each new path is written to the manifest before it is created, so that uninstall.sh also works after an interrupted installation.
 # Folders end with a slash.
@@ -124,8 +127,8 @@ if [ -n "$systemd" ] && [ "$(id -u)" = 0 ]; then
   systemctl daemon-reload
   systemctl enable --quiet --now swarmd-net.socket swarmd-net-plugin.socket
   systemctl enable --quiet swarmd.service
-  systemctl restart swarmd.service
-  echo "swarmd runs as a service of systemd (systemctl status swarmd)"
+  restart_swarmd
+  echo "swarmd is a service of systemd (systemctl status swarmd)"
 elif [ -z "$dest" ]; then
   echo "this machine has no systemd (or you are not root): start swarmd as root with"
   echo "  $start"

@@ -42,7 +42,7 @@ mkdir "$tree/DEBIAN" # and where Debian's zsh looks
 mv "$tree/usr/share/zsh/site-functions" "$tree/usr/share/zsh/vendor-completions"
 fill packaging/debian/control "$(du -sk --exclude=DEBIAN "$tree" | cut -f1)" >"$tree/DEBIAN/control"
 printf '%s\n' /etc/default/swarmd /etc/needrestart/conf.d/swarmctl.conf >"$tree/DEBIAN/conffiles"
-for script in postinst prerm postrm; do
+for script in preinst postinst prerm postrm; do
   fill packaging/debian/$script >"$tree/DEBIAN/$script"
   chmod 755 "$tree/DEBIAN/$script"
 done

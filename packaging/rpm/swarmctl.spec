@@ -28,6 +28,10 @@ cp -a %{tree}/. %{buildroot}
 %config(noreplace) /etc/default/swarmd
 %config(noreplace) /etc/needrestart/conf.d/swarmctl.conf
 
+%pre
+@UNITS@
+refuse_old_cluster
+
 %post
 @UNITS@
 replace_local_install
@@ -41,9 +45,6 @@ if [ "$1" = 0 ]; then
   refuse_in_swarm
   ! has_systemd || systemctl disable $sockets swarmd.service
   stop_units
-elif swarmd --version | grep -q ' 0\.[1-4]\.'; then
-  # Older versions know nothing of their place at /var/run/docker.sock, and would call themselves.
-  give_socket_back
 fi
 
 %postun
