@@ -7,17 +7,11 @@ import { CliError } from '../../../line/cli-error.ts'
 import type { HostShell } from './host-shell.ts'
 
 const START_MS = 120_000
-
-/** Sets `tool` to the script of the installed swarmd. Versions before 0.5.0 have none. */
-export const FIND_SOCKET_TOOL = 'tool=$(dirname "$(readlink -f "$(command -v swarmd)")")/docker-socket'
+const SOCKET_TOOL = '"$(dirname "$(readlink -f "$(command -v swarmd)")")/docker-socket"'
 
 /** Giving the path to swarmd restarts it. @returns who has the path afterwards @throws {HostError} */
 export async function setDockerSocket(shell: HostShell, owner: string): Promise<string> {
-  const older =
-    owner === 'swarmd' ? 'echo "its swarmd is too old for this: upgrade it" >&2; exit 1' : 'echo engine; exit'
-  return (
-    await shell.run(`${FIND_SOCKET_TOOL}\n[ -x "$tool" ] || { ${older}; }\n"$tool" ${owner}`, { timeoutMs: 300_000 })
-  ).trim()
+  return (await shell.run(`${SOCKET_TOOL} ${owner}`, { timeoutMs: 300_000 })).trim()
 }
 
 /** Waits until a restarted swarmd is back in its cluster, and unlocks it if needed. @throws {CliError} */

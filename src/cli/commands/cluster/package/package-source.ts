@@ -54,13 +54,13 @@ export async function choosePackages(
   hosts: readonly Host[],
 ): Promise<(host: Host) => HostPackage> {
   const files = packageFiles(flags)
-  const keyOf = ({ architecture, packager }: Host): string => `${architecture} ${packager}`
+  const platformOf = ({ architecture, packager }: Host): string => `${architecture} ${packager}`
   const packages = new Map<string, HostPackage>()
   for (const host of hosts) {
-    if (packages.has(keyOf(host))) continue
-    packages.set(keyOf(host), files.length > 0 ? readPackage(files, host) : await ownPackage(context, host))
+    if (packages.has(platformOf(host))) continue
+    packages.set(platformOf(host), files.length > 0 ? readPackage(files, host) : await ownPackage(context, host))
   }
-  return (host) => packages.get(keyOf(host))!
+  return (host) => packages.get(platformOf(host))!
 }
 
 /** @throws {CliError} if a file of --package has an unknown ending */

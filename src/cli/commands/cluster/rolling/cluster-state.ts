@@ -7,7 +7,7 @@ import type { RebalanceStatusJson } from '../../../../api/responses/rebalance.ts
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { isReady } from '../node-state.ts'
 
-/** Only requests that older managers know too, because an upgrade begins with them. */
+/** Only requests that managers of 0.9.0 know too, because an upgrade begins with them. */
 export interface ClusterState {
   readonly swarm: SwarmJson
   readonly nodes: readonly NodeJson[]

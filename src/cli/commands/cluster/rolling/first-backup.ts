@@ -39,7 +39,7 @@ export async function firstBackup(
   context: Context,
   { swarm, kind, timestamp, managers }: BackupOptions,
 ): Promise<string> {
-  const key = await keyOf(context, swarm)
+  const key = await backupKey(context, swarm)
   const sealed = await fetchBackup(await context.client(), key.recipient)
   if (key.identity !== undefined) await openAgeFile(sealed, key.identity)
   const path = `${BACKUP_FOLDER}/before-${kind}-${timestamp}.age`
@@ -53,7 +53,7 @@ ls ${BACKUP_FOLDER}/before-${kind}-*.age | grep -vxF ${path} | head -n -${KEPT_B
 }
 
 /** A cluster with scheduled backups has a key that its owner guards already. Any other gets one on this machine. */
-async function keyOf({ config }: Context, { ID, Spec }: SwarmJson): Promise<Key> {
+async function backupKey({ config }: Context, { ID, Spec }: SwarmJson): Promise<Key> {
   const { label } = CLUSTER.backupRecipient
   const recipient = Spec.Labels?.[label]
   if (recipient) return { recipient, place: `that of ${label}` }

@@ -131,8 +131,14 @@ export class Fleet {
     return this.#shells.get(nodeId)!
   }
 
+  tryRun(nodeId: string, script: string, options?: RunOptions): Promise<string | HostError> {
+    return this.shell(nodeId)
+      .then((shell) => shell.run(script, options))
+      .catch(keepHostError)
+  }
+
   async look(nodeId: string, needs: string): Promise<HostState> {
-    const output = await this.#run(nodeId, lookScript(needs))
+    const output = await this.tryRun(nodeId, lookScript(needs))
     return typeof output === 'string' ? parseLook(output) : { kind: 'silent', why: 'it does not answer over ssh' }
   }
 
@@ -207,7 +213,7 @@ export class Fleet {
    */
   async change(nodeId: string, script: string): Promise<string | undefined> {
     const needsKey = this.#kind !== 'reboot' && nodeOf(this.state, nodeId)?.ManagerStatus
-    const output = await this.#run(nodeId, script, { input: [Buffer.from(`${needsKey ? this.#unlockKey : ''}\n`)] })
+    const output = await this.tryRun(nodeId, script, { input: [Buffer.from(`${needsKey ? this.#unlockKey : ''}\n`)] })
     return typeof output === 'string' ? undefined : output.message
   }
 
@@ -233,12 +239,6 @@ export class Fleet {
       else this.#shells.set(id, shell)
     }
     return failures
-  }
-
-  #run(nodeId: string, script: string, options?: RunOptions): Promise<string | HostError> {
-    return this.shell(nodeId)
-      .then((shell) => shell.run(script, options))
-      .catch(keepHostError)
   }
 
   /** @returns why it has failed */

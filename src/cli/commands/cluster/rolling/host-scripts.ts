@@ -1,10 +1,9 @@
 // What a rollout runs on a host. A change runs as a unit of systemd, so that it ends, or is undone, without the client.
 //
-// A build is known by the hash of its swarmd, because all builds before 0.4.0 have the same version.
+// A build is known by the hash of its swarmd, because two builds with uncommitted changes may have the same version.
 
 import { TIMES } from '../../../../api/times.ts'
 import { shellWord } from '../hosts/host-shell.ts'
-import { FIND_SOCKET_TOOL } from '../hosts/socket-owner.ts'
 import { HOST_SWARMCTL } from '../hosts/ssh-shell.ts'
 import { installScript } from '../package/install-package.ts'
 import { BACKUP_FOLDER } from './first-backup.ts'
@@ -24,7 +23,7 @@ const TOO_SLOW = `${CRASHES} within ${START_SECONDS.new} s`
 const STEADY_SECONDS = 3
 const HANDOVER_SECONDS = 60
 
-/** The first line of swarmd.mjs names the host's Node.js. The second has the package's version, from 0.4.0 on. */
+/** The first line of swarmd.mjs names the host's Node.js. The second has the package's version; without one, that is 0. */
 const COMMON = `hash_of() { tail -n +2 | sha256sum | cut -c-32; }
 order_of() { sed -n '2s/.*"packageVersion":"\\([^"]*\\)".*/\\1/p' | grep . || echo 0; }
 program() { cat "$(command -v swarmd)" 2>/dev/null || :; }
@@ -62,11 +61,7 @@ ln -sfn "$name" "$dir/last"`
 const RESTORE_AND_WATCH = `restore() {
   case $1 in
   *.deb) for attempt in $(seq 30); do dpkg --force-confold --install "$1" && return; sleep 2; done; return 1 ;;
-  *)
-    # A version that knows nothing of its place at /var/run/docker.sock would call itself. A .deb sees to that on its own.
-    ${FIND_SOCKET_TOOL}
-    tar -tf "$1" | grep -q '/docker-socket$' || [ ! -x "$tool" ] || { "$tool" engine && rm "$tool"; }
-    tar -C / -xf "$1" && systemctl daemon-reload && { systemctl restart swarmd || :; } ;;
+  *) tar -C / -xf "$1" && systemctl daemon-reload && { systemctl restart swarmd || :; } ;;
   esac
 }
 main_pid() { systemctl show --property MainPID --value swarmd; }
@@ -109,26 +104,30 @@ function keptFolder(pinId: string): string {
   return `${BACKUP_FOLDER}/packages-${pinId.replace(/\W/g, '_').slice(0, 64)}`
 }
 
+/** Prints the swarmd of a package, or of the files that KEEP_INSTALLED has packed. */
+const SWARMD_IN = `swarmd_in() {
+  case $1 in
+  *.deb) dpkg-deb --fsys-tarfile "$1" ;;
+  *.rpm) rpm2archive - <"$1" | gzip -d ;;
+  *) gzip -dcf "$1" ;;
+  esac | tar -xO --ignore-zeros --wildcards '*/swarmd.mjs'
+}`
+
 /** Prints the hash of the staged package's swarmd, and `older` if the installed one is newer. A package that is refused is removed. */
 export function examineScript(path: string): string {
-  const pick = `--ignore-zeros --wildcards '*/swarmd.mjs'`
-  const extract = path.endsWith('.deb')
-    ? `dpkg-deb --fsys-tarfile "$file" | tar -xO ${pick}`
-    : path.endsWith('.rpm')
-      ? `rpm2archive - <"$file" | tar -xzO ${pick}`
-      : `tar -xzOf "$file" ${pick}`
   return `${COMMON}
+${SWARMD_IN}
 file=${shellWord(path)}
 trap 'rm -f "$file.$$"' EXIT
-${extract} >"$file.$$" || { rm "$file"; echo "$file is no package of swarmctl" >&2; exit 1; }
+swarmd_in "$file" >"$file.$$" || { rm "$file"; echo "$file is no package of swarmctl" >&2; exit 1; }
 hash_of <"$file.$$"
 offered=$(order_of <"$file.$$")
 [ "$({ program | order_of; echo "$offered"; } | sort -V | tail -n 1)" = "$offered" ] || { rm "$file"; echo older; }`
 }
 
-/** Prints something if this upgrade has changed the host. */
-export function wasUpgradedScript(pinId: string): string {
-  return `${inFolder(pinId)}\n[ ! -e "$dir/first" ] || echo yes`
+/** Prints the package version that the host had before this upgrade, and nothing if the upgrade has not changed the host. */
+export function keptVersionScript(pinId: string): string {
+  return `${inFolder(pinId)}\n${SWARMD_IN}\n[ ! -e "$dir/first" ] || swarmd_in "$dir/$(readlink "$dir/first")" | order_of`
 }
 
 /** `installing` outlasts a power cut in the middle of an installation, so that the next run repeats it. */

@@ -7,10 +7,11 @@ import type {
   RebalanceRequestJson,
   RebalanceStatusJson,
 } from '../../../../api/responses/rebalance.ts'
+import type { StackPlan } from '../../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { printValue } from '../../../../lib/go-text/template/value.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
-import { type ApiClient, DaemonError, isUnknownRoute } from '../../../docker/client.ts'
+import { type ApiClient, DaemonError } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import type { HostShell } from '../hosts/host-shell.ts'
 import type { ClusterState } from './cluster-state.ts'
@@ -56,6 +57,14 @@ export class ManagerAccess implements Managers {
     )
   }
 
+  /** Asks for an empty plan, because only a plan of 0.9.0 tells whether its level is still that of an older version. */
+  featureLevel(): Promise<number | string> {
+    return this.#attempt(async (client, signal) => {
+      const plan = await client.json<Required<StackPlan>>('POST', '/swarmd/plan', { body: {}, signal })
+      return plan.FeatureLevel
+    }, this.#ways.length)
+  }
+
   /** The key is empty without autolock. It is not asked for then, because the audit log records that request. */
   unlockKey(): Promise<{ readonly UnlockKey: string } | string> {
     return this.#attempt(async (client, signal) => {
@@ -87,18 +96,13 @@ export class ManagerAccess implements Managers {
 /** One request after the other, so that they share a connection: each new one starts a program on the host. */
 async function readState(client: ApiClient, signal: AbortSignal): Promise<ClusterState> {
   const get = <T>(path: string, query = {}): Promise<T> => client.json<T>('GET', path, { query, signal })
-  const ifKnown = <T>(path: string): Promise<T | undefined> =>
-    get<T>(path).catch((error: unknown) => {
-      if (isUnknownRoute(error) || (error instanceof DaemonError && error.status === 501)) return undefined
-      throw error
-    })
   return {
     nodes: await get<NodeJson[]>('/nodes'),
     services: await get<ServiceJson[]>('/services', { status: 'true' }),
     tasks: await get<TaskJson[]>('/tasks'),
-    volumes: (await ifKnown<VolumeJson[]>('/swarmd/volumes')) ?? [],
-    rebalances: (await ifKnown<RebalanceStatusJson[]>('/swarmd/rebalance')) ?? [],
-    problems: (await ifKnown<StatusJson>('/swarmd/status'))?.Problems ?? [],
+    volumes: await get<VolumeJson[]>('/swarmd/volumes'),
+    rebalances: await get<RebalanceStatusJson[]>('/swarmd/rebalance'),
+    problems: (await get<StatusJson>('/swarmd/status')).Problems,
     // last, so that a run learns as late as possible whether another one has taken over
     swarm: await get<SwarmJson>('/swarm'),
   }

@@ -123,19 +123,14 @@ function afterChange({ rollout, cluster, attempts }: Situation, nodeId: string, 
   if (typeof cluster === 'string') return wait('node', [cluster])
   const node = nodeOf(cluster, nodeId)!
   // A node that restarts its swarmd stays `Ready` meanwhile, so only its version shows that it has connected again.
-  const isBack = isReady(node) && (!node.ManagerStatus || isReachable(node)) && reportsVersion(node, host.version)
+  const reportsVersion = host.version === '' || node.Description?.SwarmdVersion === host.version
+  const isBack = isReady(node) && (!node.ManagerStatus || isReachable(node)) && reportsVersion
   if (!isBack) return wait('node', ['it has not connected to the managers'])
   const isReboot = rollout.kind === 'reboot'
   const reasons = [...newFlaws(cluster, rollout), ...(isReboot ? runningRebalances(cluster) : [])]
   if (reasons.length > 0) return wait('cluster', reasons)
   const takesTasks = (node.Spec.Availability ?? 'active') === 'active'
   return { kind: isReboot && takesTasks && !attempts.hasRefilled ? 'refill' : 'done', nodeId }
-}
-
-/** The swarmd of release 0.3.0 calls itself 0.2.0, and newer managers correct that. */
-function reportsVersion({ Description }: NodeJson, version: string): boolean {
-  const reported = Description?.SwarmdVersion ?? version
-  return version === '' || reported === version || (reported === '0.3.0' && version === '0.2.0')
 }
 
 function wait(on: 'node' | 'cluster', reasons: readonly string[]): Step {

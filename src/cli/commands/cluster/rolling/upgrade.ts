@@ -12,17 +12,19 @@ import type { NodeJson } from '../../../../api/responses/docker-json.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { countText } from '../../../../lib/text/count-text.ts'
 import type { Command, Context } from '../../../command.ts'
-import { CliError } from '../../../line/cli-error.ts'
+import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { type Flags, switchType } from '../../../line/flags.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { type HostFacts, readFacts } from '../hosts/host-facts.ts'
 import { inParallel } from '../hosts/in-parallel.ts'
 import { nodeName } from '../hosts/node-logins.ts'
+import { isReady } from '../node-state.ts'
 import { stagePackage } from '../package/install-package.ts'
 import { choosePackages, type HostPackage, packageFiles, packageFlag } from '../package/package-source.ts'
 import { nodeOf } from './cluster-state.ts'
 import { Fleet, type HostWork, ROLLOUT_FLAGS } from './fleet.ts'
 import * as scripts from './host-scripts.ts'
+import { type KeptVersion, refuseOldLevel, refuseOldNodes, refuseOldRollback } from './old-cluster.ts'
 import { WAIT_MS } from './rollout-run.ts'
 
 /** for the new package, its unpacked files, and the old package */
@@ -33,11 +35,17 @@ async function run(context: Context, flags: Flags): Promise<void> {
   const given = ['rollback', 'finish'].filter((name) => flags.on(name))
   if (packageFiles(flags).length > 0) given.push(packageFlag.name)
   if (given.length > 1) throw new CliError(`--${given[0]} and --${given[1]} cannot be combined`)
+  const isUpgrade = !flags.on('rollback') && !flags.on('finish')
+  const refuseOld = (nodes: readonly NodeJson[]): void =>
+    refuseOldNodes(isUpgrade ? nodes : nodes.filter((node) => node.ManagerStatus && isReady(node)), flags.on('force'))
+  // First, because an older swarmd is asked for nothing else. During an election, `Fleet.read` waits for the list.
+  refuseOld((await (await context.client()).json<NodeJson[]>('GET', '/nodes').catch(ignoreCliError)) ?? [])
   const fleet = await Fleet.read(context, flags, flags.on('rollback') ? 'rollback' : 'upgrade')
+  refuseOld(fleet.state.nodes)
   const pinId = fleet.state.swarm.Spec.Labels?.[PIN_LABEL]
   if (flags.on('finish'))
     return pinId === undefined ? fleet.say('No upgrade pins the feature level.') : finish(fleet, flags)
-  if (!flags.on('rollback')) return upgrade(context, flags, fleet, pinId)
+  if (isUpgrade) return upgrade(context, flags, fleet, pinId)
   if (pinId !== undefined) return rollBack(flags, fleet, pinId)
   throw new CliError(
     'there is nothing to roll back: no upgrade has begun, or it is finished or rolled back. After --finish, only a backup leads back: see "Downgrade" in the guide to upgrades',
@@ -45,6 +53,9 @@ async function run(context: Context, flags: Flags): Promise<void> {
 }
 
 async function upgrade(context: Context, flags: Flags, fleet: Fleet, existingPinId: string | undefined): Promise<void> {
+  const level = await fleet.managers.featureLevel()
+  if (typeof level === 'string') throw new CliError(level)
+  refuseOldLevel(level, fleet.state.swarm.Spec)
   await fleet.logIn()
   const pinId = existingPinId ?? fleet.timestamp
   const hosts = await inParallel(fleet.nodes, async (node) => ({
@@ -133,7 +144,9 @@ async function rollBack(flags: Flags, fleet: Fleet, pinId: string): Promise<void
     change: () => scripts.restoreScript(pinId, 'first'),
   }
   const nodes = await fleet.plan(work)
-  const joined = await joinedSince(fleet, pinId, nodes)
+  const kept = await keptVersions(fleet, pinId)
+  refuseOldRollback(kept)
+  const joined = joinedSince(kept, nodes)
   const notes = joined.map(
     (node) => `Node ${nodeName(node)} has no package from before the upgrade, and keeps its version.`,
   )
@@ -151,17 +164,21 @@ async function rollBack(flags: Flags, fleet: Fleet, pinId: string): Promise<void
   fleet.requireAllNodes()
 }
 
-/** The nodes that have the new version without having been upgraded by this command. */
-async function joinedSince(fleet: Fleet, pinId: string, upgraded: readonly NodeJson[]): Promise<readonly NodeJson[]> {
-  const versionOf = ({ Description }: NodeJson): string | undefined => Description?.SwarmdVersion
-  const alike = fleet.nodes.filter(
-    (node) => !upgraded.includes(node) && upgraded.map(versionOf).includes(versionOf(node)),
-  )
-  const found = await inParallel(alike, async (node) => {
-    const output = await (await fleet.shell(node.ID)).run(scripts.wasUpgradedScript(pinId))
-    return output === '' ? [node] : []
+function keptVersions(fleet: Fleet, pinId: string): Promise<readonly KeptVersion[]> {
+  return inParallel(fleet.nodes, async (node) => {
+    // The node whose turn it is may not answer now. It has come from the same version as the others.
+    const output = await fleet.tryRun(node.ID, scripts.keptVersionScript(pinId))
+    return { node, version: typeof output === 'string' ? output.trim() : undefined }
   })
-  return found.flat()
+}
+
+/** The nodes that have the new version without having been upgraded by this command. */
+function joinedSince(kept: readonly KeptVersion[], upgraded: readonly NodeJson[]): readonly NodeJson[] {
+  const versionOf = ({ Description }: NodeJson): string | undefined => Description?.SwarmdVersion
+  return kept
+    .filter(({ node, version }) => !version && !upgraded.includes(node))
+    .map(({ node }) => node)
+    .filter((node) => upgraded.map(versionOf).includes(versionOf(node)))
 }
 
 async function finish(fleet: Fleet, flags: Flags): Promise<void> {
@@ -184,10 +201,8 @@ async function finish(fleet: Fleet, flags: Flags): Promise<void> {
     ...(isOurs && { [ROLLOUT_LABEL]: undefined }),
   })
   if (failure !== undefined) throw new CliError(failure)
-  const away = managers.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'unreachable').map(nodeName)
-  if (away.length === 0) return fleet.say('The upgrade is finished: the features of the new version are on.')
-  fleet.say('The upgrade is finished.')
-  fleet.say(`If it was from 0.3.0 or older, the new features stay off until these managers return: ${away.join(', ')}.`)
+  const features = isMixed ? 'stay off until all managers have it' : 'are on'
+  fleet.say(`The upgrade is finished: the features of the new version ${features}.`)
 }
 
 export const clusterUpgrade: Command = {

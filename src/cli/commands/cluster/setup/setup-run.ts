@@ -9,7 +9,7 @@ import { poll } from '../../../../lib/async/poll.ts'
 import { assert } from '../../../../lib/errors.ts'
 import { printValue } from '../../../../lib/go-text/template/value.ts'
 import type { Context } from '../../../command.ts'
-import { type ApiClient, orUndefined } from '../../../docker/client.ts'
+import type { ApiClient } from '../../../docker/client.ts'
 import { CliError, ignoreCliError } from '../../../line/cli-error.ts'
 import { type HostFacts, readRestic } from '../hosts/host-facts.ts'
 import type { HostShell } from '../hosts/host-shell.ts'
@@ -152,11 +152,7 @@ export class SetupRun {
 
   /** What keeps the cluster from having the encryption that its setting asks for. */
   async #encryptionProblems(): Promise<readonly string[]> {
-    const status = await orUndefined(this.#read<EncryptionJson>('/swarmd/encryption'))
-    if (!status) {
-      const isWanted = (await this.#read<SwarmJson>('/swarm')).Spec.Labels?.[CLUSTER.encryption.label] === 'on'
-      return isWanted ? ['this version of swarmd cannot encrypt all traffic'] : []
-    }
+    const status = await this.#read<EncryptionJson>('/swarmd/encryption')
     if (status.Stage === (status.IsWanted ? 'on' : 'off')) return []
     return [...status.Obstacles, `the encryption is not ${status.IsWanted ? 'on' : 'off'} yet`]
   }
