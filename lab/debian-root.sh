@@ -9,7 +9,7 @@ work=$folder.partial-$$
 root=$work/bare
 offered='docker.io iproute2 nftables iptables conntrack procps wireguard-tools rsync'
 # offered too, but in no layer
-on_demand='wireguard-go ufw keepalived haproxy socat git age'
+on_demand='wireguard-go ufw keepalived haproxy socat git age rpm'
 trap 'rm -rf "$work"' EXIT
 
 mkdir -p "$work"/{engine,overlay,merged}

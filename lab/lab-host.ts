@@ -314,7 +314,7 @@ export class LabHost {
 
   /** Runs `swarmctl` with this host's `swarmd`. */
   swarmctl(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
-    const argv = [productNode, swarmctlLauncher, ...args]
+    const argv = [productNode, this.#lastSwarmd()?.client ?? swarmctlLauncher, ...args]
     return run(argv, { ...options, env: { ...this.clientEnv('swarmd'), ...options.env } })
   }
 

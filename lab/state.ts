@@ -11,6 +11,8 @@ import type { ProcessId } from './processes.ts'
 export interface SwarmdOptions {
   /** the program to run, for tests of other builds; default `dist/swarmd.mjs` */
   readonly program?: string
+  /** the `swarmctl` that `LabHost.swarmctl` runs meanwhile; default: this build's */
+  readonly client?: string
   /** additional flags, after the lab's own */
   readonly args?: readonly string[]
   /** additional environment variables */

@@ -1,5 +1,5 @@
-// Three managers of version 0.2.0 are upgraded one by one, and the accesses that they have exported work at every manager after every
-// step. Then a context of the upgraded cluster finds a manager when others are cut off, stopped or demoted.
+// Three managers of version 0.2.0 are upgraded at once, and the accesses that they have exported work at every manager. Then a context of
+// the upgraded cluster finds a manager when others are cut off, stopped or demoted.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,8 @@ import { type LabHost, swarmctlProgram } from '../../lab/lab-host.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import { contextTlsFolder } from '../../src/cli/docker/docker-config.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { releasedPrograms } from '../support/released-build.ts'
+import { upgradeAtOnce } from './upgrade-at-once.ts'
 
 const DEADLINE_MS = 120_000
 const TLS = { args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'], env: { DOCKER_CERT_PATH: '/nonexistent' } }
@@ -20,10 +21,10 @@ t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
 const folder = mkdtempSync(join(projectRoot, `.build/${name}-`))
 t.teardown(() => rmSync(folder, { recursive: true }))
-const older = await releasedBuild(process.env.FROM ?? '57b85b2')
-const oldSwarmctl = [process.execPath, join(older, 'swarmctl.mjs')]
+const older = await releasedPrograms('57b85b2')
+const oldSwarmctl = [process.execPath, older.client]
 const newSwarmctl = [process.execPath, swarmctlProgram]
-const swarmd = { ...TLS, program: join(older, 'swarmd.mjs') }
+const swarmd = { ...TLS, ...older }
 const lab = await Lab.up({ name, dir, managers: 3, workers: 0, images: false, swarmd })
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const cluster = await Cluster.form(lab)
@@ -69,36 +70,13 @@ const allReachable = () =>
     DEADLINE_MS,
   )
 
-await handOut(oldSwarmctl, n1, 'alice')
+for (const user of ['alice', 'gone', 'revoked']) await handOut(oldSwarmctl, n1, user)
+await cluster.swarmctl(n1, 'context', 'revoke', 'revoked')
 const oldLabels = (await cluster.api<{ Spec: { Labels: object } }>(n1, 'GET', '/swarm')).Spec.Labels
 
-t.test('accesses are exported, used and revoked at old and new managers alike', async (t) => {
+t.test('the accesses become admins, and an old spec revives nobody', async (t) => {
   t.setTimeout(900_000)
-  await handOut(oldSwarmctl, n1, 'gone')
-  Object.assign(oldLabels, (await cluster.api<{ Spec: { Labels: object } }>(n1, 'GET', '/swarm')).Spec.Labels)
-  for (const [step, host] of [n2, n3].entries()) {
-    await host.restartSwarmd(TLS)
-    await allReachable()
-    // first with an old leader, then with a new one
-    while (((await cluster.leader(host)) === n1) !== (step === 0)) {
-      await (await cluster.leader(host)).restartSwarmd()
-      await allReachable()
-    }
-    t.same(await answers('alice'), SERVED, `after the upgrade of ${host.name}`)
-    await handOut(newSwarmctl, host, `via-new-${step}`)
-    await handOut(oldSwarmctl, n1, `via-old-${step}`)
-    t.same([await answers(`via-new-${step}`), await answers(`via-old-${step}`)], [SERVED, SERVED])
-    await cluster.swarmctl(host, 'context', 'revoke', `via-old-${step}`)
-    t.same(await answers(`via-old-${step}`), REVOKED)
-    t.match(await host.swarmctl(['user', 'create', '--role=viewer', 'eve']), {
-      stderr: /upgrade swarmd on every manager/,
-    })
-  }
-})
-
-t.test('with the last manager the accesses become admins, and an old spec revives nobody', async (t) => {
-  t.setTimeout(900_000)
-  await n1.restartSwarmd(TLS)
+  await upgradeAtOnce(cluster, TLS)
   const swarm = () => cluster.api<{ Version: { Index: number }; Spec: { Labels?: object } }>(n2, 'GET', '/swarm')
   await cluster.waitFor(
     'the labels are gone',
@@ -106,12 +84,10 @@ t.test('with the last manager the accesses become admins, and an old spec revive
     DEADLINE_MS,
   )
   await allReachable()
-  t.equal(
-    await cluster.swarmctl(n1, 'user', 'ls', '--format={{.Name}} {{.Role}}'),
-    'alice admin\ngone admin\nvia-new-0 admin\nvia-new-1 admin\n',
-  )
+  t.equal(await cluster.swarmctl(n1, 'user', 'ls', '--format={{.Name}} {{.Role}}'), 'alice admin\ngone admin\n')
   t.same(await answers('alice'), SERVED)
-  t.match(await laptop(...oldSwarmctl, '--context=alice', 'context', 'revoke', 'gone'), { code: 0 })
+  t.same(await answers('revoked'), REVOKED)
+  t.match(await laptop(...newSwarmctl, '--context=alice', 'context', 'revoke', 'gone'), { code: 0 })
   await cluster.swarmctl(n1, 'user', 'update', '--role=viewer', '--all-stacks', 'alice')
   const { Version, Spec } = await swarm()
   await cluster.api(n2, 'POST', `/swarm/update?version=${Version.Index}`, { ...Spec, Labels: oldLabels })

@@ -1,14 +1,11 @@
-// Causes of failures with real engines, beside a manager of the commit FROM: as a follower it keeps them, and as the leader it drops them.
+// Causes of failures with real engines.
 
-import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import type { TaskJson } from '../../src/api/responses/docker-json.ts'
-import { CHECKPOINT_INTERVAL } from '../../src/manager/store/store-machine.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { releasedBuild } from '../support/released-build.ts'
 
 const DEADLINE_MS = 300_000
 const LONG = { timeout: 900_000 }
@@ -20,20 +17,15 @@ const name = 'e2ecauses'
 const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
-const older = join(await releasedBuild(process.env.FROM ?? '57b85b2'), 'swarmd.mjs')
-const lab = await Lab.up({ name, dir, managers: 2, workers: 0 })
+const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
-await Promise.all([n1, n2].map((host) => host.restartSwarmd({ program: older })))
 const cluster = await Cluster.form(lab)
-await n1.restartSwarmd({})
-// A leader that stops hands the lead over.
-while ((await cluster.leader(n1)) !== n1) await n2.restartSwarmd()
 
-/** The words that create a service with one attempt on the new worker. */
+/** The words that create a service with one attempt on the worker. */
 function creation(service: string, script: string, ...flags: string[]): string[] {
   const fixed = [
     '--restart-condition=none',
-    '--constraint=node.hostname==n1',
+    '--constraint=node.hostname==n2',
     '--limit-memory=16M',
     '--stop-grace-period=1s',
   ]
@@ -63,12 +55,6 @@ function statusOf(
 
 const failed = (host: LabHost, service: string) => statusOf(host, service, ({ State }) => State === 'failed')
 
-/** Managers compare the hashes of their states at intervals, and one that differs stops. Two managers then have no quorum. */
-async function passCheckpoint(host: LabHost): Promise<void> {
-  for (let write = 0; write < CHECKPOINT_INTERVAL + 5; write++)
-    await cluster.api(host, 'POST', '/configs/create', { Name: `${host.name}-${write}`, Data: 'eA==' })
-}
-
 t.test('`service create` names a kill for memory, and shows the last lines', LONG, async (t) => {
   const { code, stderr } = await n1.swarmctl(creation('eater', `echo loading; sleep 1; ${EAT}`, '--update-monitor=5m'))
   t.equal(code, 1)
@@ -79,6 +65,7 @@ t.test('`service create` names a kill for memory, and shows the last lines', LON
     ' "task: non-zero exit (137)" ',
     'docker shows what it did',
   )
+  t.strictSame((await failed(n1, 'eater')).Cause, MEMORY)
 })
 
 t.test('failed checks have their outcome and output, without secrets; a plain kill has no cause', LONG, async (t) => {
@@ -100,7 +87,7 @@ t.test('failed checks have their outcome and output, without secrets; a plain ki
   await checked('late', 'sleep 60', '--health-timeout=1s')
   await cluster.swarmctl(n1, ...creation('killed', 'sleep 9999', '-d'))
   const { ContainerStatus } = await statusOf(n1, 'killed', ({ State }) => State === 'running')
-  await cluster.docker(n1, 'kill', ContainerStatus?.ContainerID ?? '')
+  await cluster.docker(n2, 'kill', ContainerStatus?.ContainerID ?? '')
   t.strictSame((await failed(n1, 'sick')).Cause, {
     HealthCheck: { ExitCode: 1, Output: 'login *** refused', NeverPassed: true },
   })
@@ -109,25 +96,13 @@ t.test('failed checks have their outcome and output, without secrets; a plain ki
   t.strictSame({ Err, Cause }, { Err: 'task: non-zero exit (137)', Cause: undefined })
 })
 
-t.test('an older follower has the same state, and an older leader runs tasks without their causes', LONG, async (t) => {
-  await passCheckpoint(n1)
-  await cluster.swarmctl(n1, 'node', 'demote', 'n1')
-  await cluster.waitFor('n1 is a worker', async () => !(await cluster.swarmState(n1)).ControlAvailable, DEADLINE_MS)
-  await cluster.swarmctl(n2, ...creation('dropped', EAT, '-d'))
-  const { Err, Cause } = await failed(n2, 'dropped')
-  t.strictSame({ Err, Cause }, { Err: 'task: non-zero exit (137)', Cause: undefined })
-  await n2.restartSwarmd({})
-  await cluster.leader(n2)
-  t.strictSame((await failed(n2, 'eater')).Cause, MEMORY, 'it has kept what it could not read')
-})
-
 t.test('a kill for memory while swarmd is stopped is reported afterwards', LONG, async (t) => {
-  await cluster.swarmctl(n2, ...creation('unseen', `until [ -e /tmp/go ]; do sleep 1; done; (${EAT}); exit 3`, '-d'))
-  const { ContainerStatus } = await statusOf(n2, 'unseen', ({ State }) => State === 'running')
+  await cluster.swarmctl(n1, ...creation('unseen', `until [ -e /tmp/go ]; do sleep 1; done; (${EAT}); exit 3`, '-d'))
+  const { ContainerStatus } = await statusOf(n1, 'unseen', ({ State }) => State === 'running')
   const id = ContainerStatus?.ContainerID ?? ''
-  await n1.stopSwarmd()
-  await n1.docker(['exec', id, 'sh', '-c', 'mkdir -p /tmp; touch /tmp/go'], { to: 'engine' })
-  t.equal((await n1.docker(['wait', id], { to: 'engine' })).stdout.trim(), '3')
-  await n1.startSwarmd()
-  t.strictSame((await failed(n2, 'unseen')).Cause, MEMORY)
+  await n2.stopSwarmd()
+  await n2.docker(['exec', id, 'sh', '-c', 'mkdir -p /tmp; touch /tmp/go'], { to: 'engine' })
+  t.equal((await n2.docker(['wait', id], { to: 'engine' })).stdout.trim(), '3')
+  await n2.startSwarmd()
+  t.strictSame((await failed(n1, 'unseen')).Cause, MEMORY)
 })

@@ -1,5 +1,5 @@
-// Runs the commands of docs/guides/upgrade.md, as they stand there, from released builds to this one and back. Meanwhile the managers
-// have written objects and snapshots that the old build cannot read, and volumes have moved.
+// Runs the commands of docs/guides/upgrade.md, as they stand there, from the last release to this build and back. Meanwhile the feature
+// level has risen, the managers have written snapshots, and volumes have moved.
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,12 +11,11 @@ import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { shell, VolumeLab, volumeDirectory } from '../e2e/support/volume-lab.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { builtVersion } from '../support/built-version.ts'
+import { LAST_RELEASE, releasedBuild } from '../support/released-build.ts'
 
 const { version: VERSION } = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8')) as { version: string }
-const manual = ['docs/guides/upgrade.md', 'docs/reference/feature-levels.md']
-  .map((page) => readFileSync(join(projectRoot, page), 'utf8'))
-  .join('\n')
+const manual = readFileSync(join(projectRoot, 'docs/guides/upgrade.md'), 'utf8')
 
 /** The commands of a numbered step in the first list after `text`. */
 function commandsOf(text: string, step: number): readonly string[] {
@@ -29,50 +28,33 @@ const name = process.env.SWARMCTL_E2E_NAME ?? 'e2edowngrade'
 const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 
-const CASES = [
-  { commit: '57b85b2', version: '0.2.0', managers: 2 },
-  { commit: '6ee9a00', version: '0.3.0', managers: 2 },
-  // A single manager leads with the old state before it is told to force a new cluster.
-  { commit: '6ee9a00', version: '0.3.0', managers: 1 },
-  { commit: 'bf112e0', version: '0.5.0', managers: 3 },
-  { commit: 'f0481de', version: '0.6.0', managers: 3 },
-  { commit: '730416e', version: '0.7.0', managers: 3 },
-  { commit: 'ce13072', version: '0.8.0', managers: 3 },
-]
+const programs = await releasedBuild(LAST_RELEASE)
 
-for (const { commit, version, managers } of CASES) {
-  t.test(`${managers} managers return to ${version}, and upgrade again`, { timeout: 1_200_000 }, async (t) => {
+// A single manager leads with the old state before it is told to force a new cluster.
+for (const managers of [3, 1]) {
+  t.test(`${managers} managers return to the last release, and upgrade again`, { timeout: 1_200_000 }, async (t) => {
     t.teardown(() => Lab.down({ name, dir }))
-    const [hosts, programs] = await Promise.all([
-      Lab.up({ name, dir, managers, workers: 3 - managers }),
-      releasedBuild(commit),
-    ])
+    const hosts = await Lab.up({ name, dir, managers, workers: 3 - managers })
     const [n1, n2, n3] = hosts.hosts as [LabHost, LabHost, LabHost]
     const current = readState(dir)?.hosts[0]?.swarmd ?? {}
     const released = { ...current, program: join(programs, 'swarmd.mjs') }
 
-    /** The lab has no systemd, packages or sshd. Each host has its own folders, and sees those of the others. */
-    async function follow(
-      host: LabHost,
-      commands: readonly string[],
-      words: Record<string, string> = {},
-      clients = programs,
-    ) {
+    /** The lab has no systemd or packages. Each host has its own folders, and sees those of the others. */
+    async function follow(host: LabHost, commands: readonly string[], words: Record<string, string> = {}) {
       const home = join(host.paths.dir, 'root')
       mkdirSync(home, { recursive: true })
       const places: Record<string, string> = { '/var/lib/swarmd': host.paths.swarmdData, '/root': home, ...words }
-      const client = `${process.execPath} ${clients}/swarmctl.mjs -H unix://${host.paths.swarmdSocket}`
+      const client = `${process.execPath} ${programs}/swarmctl.mjs -H unix://${host.paths.swarmdSocket}`
       for (const command of commands) {
         const line = command.replace(new RegExp(Object.keys(places).join('|'), 'g'), (word) => places[word]!)
         if (line === 'systemctl stop swarmd') await host.stopSwarmd()
         else if (line === 'systemctl start swarmd') await host.startSwarmd()
         else if (line.startsWith('apt install'))
           await host.restartSwarmd(line.includes('--allow-downgrades') ? released : current)
-        else await shell(host, line.replace(/^swarmctl/, client).replace(/^ssh \S+/, ''))
+        else await shell(host, line.replace(/^swarmctl/, client))
       }
     }
     const back = (step: number) => commandsOf('After the level has risen', step)
-    const mendVolume = (step: number) => commandsOf('## Downgrade to 0.2.0', step)
 
     await Promise.all(hosts.hosts.map((host) => host.restartSwarmd(released)))
     const cluster = await Cluster.form(hosts)
@@ -125,21 +107,8 @@ for (const { commit, version, managers } of CASES) {
     await nodesAre(/Ready/)
     for (const host of others) await follow(keeper, back(5), { NODE: host.name })
     for (const host of hosts.workers) await follow(host, back(6))
-    // The programs of 0.3.0 say 0.2.0.
-    const said = version === '0.3.0' ? '0.2.0' : version
-    await nodesAre(new RegExp(`^(n[1-${managers}] Ready \\w+|n[^1-${managers}] Ready ) ${said}(\\+\\w+)?$`))
-    if (version === '0.2.0') {
-      for (const [VOLUME, host] of [
-        ['moves', n2],
-        ['returns', n3],
-      ] as const) {
-        await lab.volume(VOLUME, ({ State }) => State === 'missing')
-        await lab.volume(VOLUME, ({ Node }) => Node === host.name)
-        const words = { VOLUME, NEW_NODE: host.name, OLD_NODE: 'n3', '/var/lib/docker': host.paths.engineData }
-        await follow(keeper, mendVolume(1), words)
-        if (host !== n3) await follow(keeper, mendVolume(2), words)
-      }
-    }
+    const said = builtVersion(programs).version.replace('+', '\\+')
+    await nodesAre(new RegExp(`^(n[1-${managers}] Ready \\w+|n[^1-${managers}] Ready ) ${said}$`))
     for (const volume of VOLUMES) t.equal(await rowsOf(volume), 'before\nafter\n', volume)
     t.equal((await lab.runningOn('stays', n3)).ID, ID, 'a task from before the copy has run all the time')
     t.notMatch(await lab.swarmctl('service ls'), 'later')
@@ -147,12 +116,6 @@ for (const { commit, version, managers } of CASES) {
 
     await upgrade()
     await succeeds('user create ci --role viewer')
-    if (version === '0.2.0') {
-      await lab.until('a divergence is reported', async () =>
-        /diverged/.test((await n1.swarmctl(['volume', 'check'])).stderr),
-      )
-      await follow(keeper, mendVolume(3), { VOLUME: 'returns', OLD_NODE: 'n3' }, join(projectRoot, 'dist'))
-    }
     await succeeds('volume check')
     for (const volume of VOLUMES) t.equal(await rowsOf(volume), 'before\nafter\nback\n', `${volume}, upgraded again`)
   })

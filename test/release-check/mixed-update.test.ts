@@ -1,4 +1,4 @@
-// Updates and drains lose no request while the cluster is upgraded from the versions 0.3.0 and 0.4.0, one node at a time.
+// Updates and drains lose no request while the cluster is upgraded from the last release, one node at a time.
 
 import { join } from 'node:path'
 import t from 'tap'
@@ -7,7 +7,7 @@ import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { bareLab } from '../e2e/support/fresh-cluster.ts'
 import { ask, startLoad } from '../e2e/support/outside.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { LAST_RELEASE, releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 180_000
 const LONG = { timeout: 600_000 }
@@ -18,9 +18,8 @@ t.setTimeout(1_800_000)
 const lab = await bareLab(t)
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const current = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
-const released = async (commit: string) => ({ ...current, program: join(await releasedBuild(commit), 'swarmd.mjs') })
-const [older, last] = [await released('6ee9a00'), await released('6c5a123')]
-for (const host of lab.hosts) await host.restartSwarmd(older)
+const released = { ...current, program: join(await releasedBuild(LAST_RELEASE), 'swarmd.mjs') }
+for (const host of lab.hosts) await host.restartSwarmd(released)
 const cluster = await Cluster.form(lab, 'swarmd', (host) => (host === n1 ? 'manager' : 'worker'))
 
 const swarmctl = (line: string): Promise<string> => cluster.swarmctl(n1, ...line.split(' '))
@@ -33,20 +32,18 @@ for (const { address } of lab.hosts)
   await cluster.waitFor('an answer', () => ask(lab, address, PORT).catch(() => undefined), WAIT_MS)
 
 const STAGES = [
-  { title: 'one new worker under a manager of 0.3.0', host: n2, swarmd: current, version: '2' },
-  { title: 'and under one of 0.4.0', host: n1, swarmd: last, version: '1' },
-  { title: 'one worker of 0.3.0 under a new manager', host: n1, swarmd: current, version: '2' },
-  { title: 'and one of 0.4.0', host: n3, swarmd: last, version: '1' },
+  { title: 'one new worker under a manager of the last release', host: n2, version: '2' },
+  { title: 'one worker of the last release under a new manager', host: n1, version: '1' },
 ]
 
-for (const { title, host, swarmd, version } of STAGES) {
+for (const { title, host, version } of STAGES) {
   t.test(title, LONG, async (t) => {
     const clients = startLoad(
       lab,
       RATE,
       lab.hosts.map(({ address }) => `http://${address}:${PORT}/`),
     )
-    await host.restartSwarmd(swarmd)
+    await host.restartSwarmd(current)
     await cluster.waitFor(
       'all nodes are ready',
       async () => (await n1.swarmctl(['node', 'ls', '--format', '{{.Status}}'])).stdout === 'Ready\n'.repeat(3),

@@ -1,13 +1,14 @@
-// Names inside containers through an upgrade from 0.2.0, on an old and a new engine. ENGINES as in soak/compatibility/twin.test.ts.
+// Names inside containers through an upgrade of all nodes at once from 0.2.0, on an old and a new engine. ENGINES as in
+// soak/compatibility/twin.test.ts.
 
-import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { type Inside, insideOf } from '../e2e/support/inside.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { releasedPrograms } from '../support/released-build.ts'
+import { upgradeAtOnce } from './upgrade-at-once.ts'
 
 const RELEASED = '57b85b2'
 const WAIT_MS = 180_000
@@ -20,7 +21,7 @@ const releases = (process.env.ENGINES ?? 'machine,sid').split(',')
 const engines = Object.fromEntries(
   releases.flatMap((one, at) => (one === 'machine' ? [] : [[`n${at + 1}`, one] as const])),
 )
-const swarmd = { program: join(await releasedBuild(RELEASED), 'swarmd.mjs') }
+const swarmd = await releasedPrograms(RELEASED)
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, liveRestore: true, swarmd })
 const cluster = await Cluster.form(lab)
 const n1 = cluster.manager()
@@ -61,18 +62,17 @@ t.test('containers of 0.2.0 keep resolving through the upgrade, and gain 127.0.0
   t.setTimeout(600_000)
   t.equal(virtual.length, 1)
   for (const host of lab.hosts) await docker(host, `run -d --name old-${host.name} --network front busybox`)
-  for (const upgraded of lab.hosts.toReversed()) {
-    await upgraded.restartSwarmd({})
+  await upgradeAtOnce(cluster, {})
+  for (const upgraded of lab.hosts) {
     const own = web.find(({ host }) => host === upgraded)?.containerId ?? ''
     const answers = async () => (await resolved(upgraded, own, 'tasks.web', '127.0.0.11')).length === 2
     await cluster.waitFor(`127.0.0.11 answers on ${upgraded.name}`, answers, WAIT_MS)
-    // a new worker below an old leader too
     await docker(upgraded, `run -d --name new-${upgraded.name} --network front busybox`)
     t.same(await resolved(upgraded, `new-${upgraded.name}`, 'web'), virtual)
-    for (const { host, containerId } of web) t.same(await resolved(host, containerId, 'web'), virtual)
-    for (const { host, containerId } of inner) t.equal((await resolved(host, containerId, 'inner')).length, 1)
-    for (const host of lab.hosts) t.same(await resolved(host, `old-${host.name}`, 'web'), virtual)
   }
+  for (const { host, containerId } of web) t.same(await resolved(host, containerId, 'web'), virtual)
+  for (const { host, containerId } of inner) t.equal((await resolved(host, containerId, 'inner')).length, 1)
+  for (const host of lab.hosts) t.same(await resolved(host, `old-${host.name}`, 'web'), virtual)
   for (const host of lab.hosts) {
     await docker(host, `restart old-${host.name}`)
     t.same(await resolved(host, `old-${host.name}`, 'web'), virtual, 'an old container starts again')

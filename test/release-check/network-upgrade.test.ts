@@ -1,32 +1,23 @@
-// Running containers keep their network and their connections while a cluster is upgraded node by node.
-// FROM: the commits to upgrade from, separated by commas.
+// Running containers keep their network and their connections while a cluster is upgraded: node by node from the last release, and all
+// nodes at once from 0.2.0, which had other rules and ranges.
 
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { projectRoot } from '../../lab/layout.ts'
-import { must } from '../../lab/run.ts'
 import { readState, type SwarmdOptions } from '../../lab/state.ts'
 import { bareLab, leaveAll } from '../e2e/support/fresh-cluster.ts'
 import { addressesOf, fetchFrom, type Inside } from '../e2e/support/inside.ts'
 import { NetworkLab, shell } from '../e2e/support/network-lab.ts'
 import { beside, type Steady, steady } from '../e2e/support/steady.ts'
+import { LAST_RELEASE, releasedPrograms } from '../support/released-build.ts'
+import { upgradeAtOnce } from './upgrade-at-once.ts'
 
-const FROM = (process.env.FROM ?? '57b85b2,7256d6c').split(',')
+const OLDER = '57b85b2'
 
 const lab = await bareLab(t)
 t.setTimeout(3_600_000)
 const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
 const current: SwarmdOptions = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
 const MOVE = ['swarm', 'update', '--label-add', 'io.swarmctl.node-subnet=10.238.0.0/15']
-
-/** Returns the program swarmd of a commit. */
-async function build(commit: string, folder: string): Promise<string> {
-  const script = `git archive ${commit} src scripts package.json | tar -x -C "$1"; cd "$1"; node scripts/bundle.mjs`
-  await must(['bash', '-euo', 'pipefail', '-c', script, 'bash', folder], { cwd: projectRoot })
-  return join(folder, 'dist/swarmd.mjs')
-}
 
 /** From each task to the next node's, to its virtual address and to a published port; and from outside to each node. */
 async function connections(net: NetworkLab): Promise<ReadonlyMap<string, Steady>> {
@@ -48,19 +39,15 @@ async function connections(net: NetworkLab): Promise<ReadonlyMap<string, Steady>
   return all
 }
 
-for (const commit of FROM) {
+for (const commit of [LAST_RELEASE, OLDER]) {
   t.test(`from ${commit}`, async (t) => {
     t.setTimeout(1_200_000)
-    mkdirSync(join(projectRoot, '.build'), { recursive: true })
-    // below the project, whose node_modules the sources import
-    const folder = mkdtempSync(join(projectRoot, '.build/older-'))
     t.teardown(async () => {
       await leaveAll(lab)
       for (const host of lab.hosts) await host.restartSwarmd(current)
-      rmSync(folder, { recursive: true, force: true })
     })
-    const program = await build(commit, folder)
-    for (const host of lab.hosts) await host.restartSwarmd({ ...current, program })
+    const released = await releasedPrograms(commit)
+    for (const host of lab.hosts) await host.restartSwarmd({ ...current, ...released })
     const net = await NetworkLab.form(lab, 'worker')
     await net.whole()
     const containers = await net.containerIds()
@@ -79,8 +66,9 @@ for (const commit of FROM) {
     }
     await goOn('at the start')
 
+    if (commit === OLDER) await upgradeAtOnce(net.cluster, current, () => goOn('while no swarmd runs'))
     for (const host of [n3, n1, n2]) {
-      await host.restartSwarmd(current)
+      if (commit !== OLDER) await host.restartSwarmd(current)
       await net.until(`${host.name} has the new rules`, async () =>
         (await shell(host, 'nft list table inet swarmctl')).includes('gateway_bridge'),
       )
@@ -92,14 +80,9 @@ for (const commit of FROM) {
       for (const task of await net.tasks('fresh'))
         t.ok(await fetchFrom(task, 'tasks.sealed'), `a new task works on ${task.host.name}`)
       await net.cluster.reset('fresh')
-      if (host !== n1) continue
-      await net.until('the level has risen', async () =>
-        readFileSync(n1.paths.swarmdLog, 'utf8').includes('feature level raised'),
-      )
-      t.match((await n1.swarmctl(MOVE)).stderr, 'upgrade swarmd on node n2 first')
     }
 
-    t.match(await shell(n2, 'ip route'), '100.97.0.1 dev swc-wg', 'the cluster keeps its ranges')
+    if (commit === OLDER) t.match(await shell(n2, 'ip route'), '100.97.0.1 dev swc-wg', 'the cluster keeps its ranges')
     t.match(await n1.swarmctl(MOVE), { code: 0 })
     for (const host of lab.hosts)
       await net.until(`${host.name} has moved`, async () => (await shell(host, 'ip route')).includes('10.239.0.'))

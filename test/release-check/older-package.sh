@@ -3,19 +3,17 @@
 #   older-package.sh COMMIT OUTPUT
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-mkdir -p .build
-work=$(mktemp -d "$PWD/.build/older-XXXXXX") # below the project, whose node_modules the sources import
+release=$(test/support/released-build.sh "$1")
+work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-git archive "$1" src scripts package.json | tar -x -C "$work"
-(cd "$work" && node scripts/bundle.mjs)
 dpkg-deb --raw-extract dist/packages/swarmctl_*"$(dpkg --print-architecture)".deb "$work/tree"
 lib=$work/tree/usr/libexec/swarmctl
 for program in swarmctl swarmd swarmd-net; do
-  { head -n 1 "$lib/$program.mjs" && tail -n +2 "$work/dist/$program.mjs"; } >"$work/program"
+  { head -n 1 "$lib/$program.mjs" && tail -n +2 "$release/dist/$program.mjs"; } >"$work/program"
   cat "$work/program" >"$lib/$program.mjs"
 done
-cp "$work"/dist/*.node "$lib"
+cp "$release"/dist/*.node "$lib"
 # The launcher can only run a program of its own build.
 rm "$lib/swarmctl-launcher.cjs"
 ln -sf ../libexec/swarmctl/swarmctl.mjs "$work/tree/usr/bin/swarmctl"

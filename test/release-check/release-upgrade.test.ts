@@ -1,15 +1,13 @@
-// Stacks of version 0.2.0 get their first release through an upgrade, node by node, and no task restarts. Both versions of swarmctl deploy
-// during the upgrade and after it.
+// Stacks of version 0.2.0 get their first release through an upgrade of all nodes at once, and no task restarts.
 
-import { join } from 'node:path'
 import t from 'tap'
-import type { LabHost } from '../../lab/lab-host.ts'
 import type { RunResult } from '../../lab/run.ts'
 import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { bareLab } from '../e2e/support/fresh-cluster.ts'
 import { type Deployment, ReleaseLab, serving } from '../e2e/support/release-lab.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { releasedPrograms } from '../support/released-build.ts'
+import { upgradeAtOnce } from './upgrade-at-once.ts'
 
 const LIMIT_MS = 1_800_000
 const PORTS = { shop: 8001, blog: 8002 } as const
@@ -17,18 +15,15 @@ type Stack = keyof typeof PORTS
 
 const bare = await bareLab(t)
 t.setTimeout(LIMIT_MS)
-const [n1, n2, n3] = bare.hosts as [LabHost, LabHost, LabHost]
 const current = readState(bare.dir)?.hosts[0]?.swarmd ?? {}
-const programs = await releasedBuild('57b85b2')
-const OLD = { program: join(programs, 'swarmctl.mjs') }
+const released = await releasedPrograms('57b85b2')
+const OLD = { program: released.client }
 t.teardown(async () => {
   for (const host of bare.hosts) await host.restartSwarmd(current)
 })
-for (const host of bare.hosts) await host.restartSwarmd({ ...current, program: join(programs, 'swarmd.mjs') })
+for (const host of bare.hosts) await host.restartSwarmd({ ...current, ...released })
 const cluster = await Cluster.form(bare)
 const lab = new ReleaseLab(cluster)
-// On a busy machine, a restart of swarmd can take so long that its node counts as down.
-await cluster.swarmctl(n1, 'swarm', 'update', '--dispatcher-heartbeat', '2m')
 
 function deploy(stack: Stack, version: string, how: Omit<Deployment, 'files'> = {}): Promise<RunResult> {
   const file = `services:
@@ -64,14 +59,6 @@ async function tasks(stack: Stack): Promise<readonly string[]> {
   return lists.join('').trim().split('\n').sort()
 }
 
-async function upgrade(host: LabHost): Promise<void> {
-  await host.restartSwarmd(current)
-  await lab.until(`${host.name} is back`, async () => {
-    const { stdout } = await host.swarmctl(['node', 'ls', '--format', '{{.Status}} {{.ManagerStatus}}'])
-    return stdout.match(/^Ready (Leader|Reachable)$/gm)?.length === bare.hosts.length
-  })
-}
-
 const first = [await deploy('shop', 'v0', OLD), await deploy('shop', 'v1', OLD), await deploy('blog', 'v1', OLD)]
 const shopTasks = await tasks('shop')
 
@@ -80,40 +67,17 @@ t.test('the old version has deployed both stacks', async (t) => {
   t.equal(shopTasks.filter((line) => line.startsWith('/shop_')).length, 5)
 })
 
-t.test('in a mixed cluster, swarmctl deploys the old way', { timeout: LIMIT_MS }, async (t) => {
-  for (const [host, version] of [
-    [n3, 'v2'],
-    [n1, 'v3'],
-  ] as const) {
-    await upgrade(host)
-    t.comment(`${host.name} is upgraded, and ${(await cluster.leader(host)).name} leads`)
-    const before = await tasks('blog')
-    for (const { paths } of [host, n2]) {
-      t.match(await deploy('blog', version, { socket: paths.swarmdSocket, flags: ['--rollback-on-failure'] }), {
-        code: 1,
-        stdout: /^$/,
-        stderr: /rollback on failure needs .* feature level 10\. Nothing was changed/,
-      })
-    }
-    t.same(await tasks('blog'), before)
-    const { code, stdout } = await deploy('blog', version, { socket: (host === n3 ? n3 : n2).paths.swarmdSocket })
-    t.equal(code, 0)
-    t.notMatch(stdout, /release/i)
-    t.equal(await lab.page(PORTS.blog), `${version} ${version} ${version}`)
-  }
-})
-
 t.test('each stack gets its first release, and keeps its tasks', { timeout: LIMIT_MS }, async (t) => {
   const blogTasks = await tasks('blog')
-  await upgrade(n2)
+  await upgradeAtOnce(cluster, current)
   t.same([await lab.settled('shop'), await lab.settled('blog')], [['found live'], ['found live']])
   t.match(await deploy('shop', 'v1'), { code: 0, stdout: 'Stack shop is unchanged since release 1' })
   t.same([await tasks('shop'), await tasks('blog')], [shopTasks, blogTasks])
 })
 
-t.test('the old swarmctl still deploys, and that can be rolled back', { timeout: LIMIT_MS }, async (t) => {
-  t.match(await deploy('shop', 'v2', { ...OLD, flags: ['--prune'] }), { code: 0 })
-  t.equal(await lab.page(PORTS.shop), 'v2 v2 v2')
+t.test('a later change can be rolled back to that release', { timeout: LIMIT_MS }, async (t) => {
+  t.match(await lab.swarmctl(['service', 'update', '--env-add', 'VERSION=v2', 'shop_web']), { code: 0 })
+  t.equal(await lab.page(PORTS.shop), 'v2 v1 v1')
   t.same(await lab.settled('shop', 1), ['change live'])
   t.match(await lab.swarmctl(['stack', 'history', 'shop']), { stdout: /^2 +live +change /m })
   t.match(await lab.swarmctl(['stack', 'rollback', 'shop']), { code: 0 })

@@ -1,4 +1,4 @@
-// Each released swarmctl runs every command of its own help against this build's swarmd, from `swarm init` to `swarm leave`.
+// The swarmctl of the last release runs every command of its own help against this build's swarmd, from `swarm init` to `swarm leave`.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,7 +12,7 @@ import { defaultLabDir } from '../../lab/layout.ts'
 import { must, type RunResult, run } from '../../lab/run.ts'
 import { QUICK } from '../e2e/support/rows-service.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
-import { RELEASES, releasedBuild } from '../support/released-build.ts'
+import { LAST_RELEASE, releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 120_000
 const STACK = `services:
@@ -46,7 +46,7 @@ class Client {
     this.#test = test
     this.#program = [process.execPath, '--', join(programs, 'swarmctl.mjs')]
     this.#manager = manager
-    this.folder = join(programs, 'work')
+    this.folder = join(manager.paths.dir, 'work')
     mkdirSync(join(this.folder, 'src'), { recursive: true })
     for (const [name, text] of Object.entries(FILES)) writeFileSync(join(this.folder, name), text)
   }
@@ -58,17 +58,12 @@ class Client {
     if (sections.length === 0) for (const set of [this.#commands, this.untried]) set.add(words.join(' '))
   }
 
-  has(line: string): boolean {
-    return this.#commandOf(line) !== undefined
-  }
-
-  /** Runs the line if the client has its command, and returns the standard output. */
+  /** Runs the line, and returns the standard output. */
   async runs(
     line: string,
     prints = /(?:)/,
     { host = this.#manager, input = '', code = 0, env = {} } = {},
   ): Promise<string> {
-    if (!this.has(line)) return ''
     const result = await this.#run(line, host, input, env)
     const output = result.stdout + result.stderr
     this.#test.ok(result.code === code && prints.test(output), line, { code: result.code, output })
@@ -77,7 +72,6 @@ class Client {
 
   /** Repeats a line that only reads, until it prints the text. */
   async awaits(line: string, prints: RegExp, host: LabHost = this.#manager): Promise<void> {
-    if (!this.has(line)) return
     const fact = async (): Promise<boolean> => {
       const { stdout, stderr } = await this.#run(line, host, '', {})
       if (prints.test(stdout)) return true
@@ -142,10 +136,9 @@ async function formCluster(client: Client): Promise<void> {
   await client.runs('version', /swarmd/)
   await client.runs('completion bash', /complete/)
   await client.runs('system dial-stdio', /200 OK/, { input: 'GET /_ping HTTP/1.1\r\nHost: a\r\n\r\n' })
-  // Older clients know none of the objects that these commands store.
   writeFileSync(join(client.folder, 'address'), `http://${n1.address}:8080/`)
-  for (const line of ['user create early --role viewer', `notify create --type webhook early ${client.folder}/address`])
-    await must([process.execPath, 'dist/swarmctl.mjs', ...line.split(' ')], { env: n1.clientEnv('swarmd') })
+  await client.runs('user create early --role viewer')
+  await client.runs('notify create --type webhook early address')
 }
 
 async function useServices(client: Client): Promise<void> {
@@ -165,7 +158,6 @@ async function useServices(client: Client): Promise<void> {
   )
   await client.awaits('service logs talks', /hello/)
   await client.runs('logs talks', /hello/)
-  // Like docker, the oldest client ends without a word if the update has completed between two of its requests.
   await client.runs('service update --env-add A=1 web')
   await client.awaits('service inspect web', /"A=1".*"State": "completed"/s)
   await client.runs('service rollback web')
@@ -241,7 +233,7 @@ async function useStacks(client: Client): Promise<void> {
   await client.runs('stack allow shop --port 9090')
   await client.runs('stack exceptions', /9090/)
   await client.runs('stack disallow shop --port 9090')
-  if (client.has('stack watch')) await client.starts(`stack watch --no-up ${file}`, /\/src\/synced/)
+  await client.starts(`stack watch --no-up ${file}`, /\/src\/synced/)
   await client.runs('swarm backup --passphrase-file text -o swarm.age', /Backup written/)
   await client.runs('swarm backup inspect --passphrase-file text swarm.age', /Stacks: +shop/)
   await client.runs('stack rm --detach=false shop')
@@ -250,7 +242,6 @@ async function useStacks(client: Client): Promise<void> {
 }
 
 async function useProjects(client: Client): Promise<void> {
-  if (!client.has('up')) return
   await client.runs('up -p site', /live/)
   await client.runs('run --entrypoint echo site_app hello', /hello/)
   await client.starts('port-forward site_app 0:8080', /127\.0\.0\.1/)
@@ -274,7 +265,10 @@ async function useCompose(client: Client): Promise<void> {
   await client.runs('compose ps', /app/, options)
   await client.runs('compose exec -T app echo hello', /hello/, options)
   await client.runs('compose run -T --entrypoint echo app hello', /hello/, options)
-  for (const command of ['logs', 'pull', 'restart', 'down']) await client.runs(`compose ${command}`, undefined, options)
+  await client.runs('compose cp text app:/data/text', undefined, options)
+  await client.runs('compose top', /PID/, options)
+  for (const command of ['version', 'logs', 'pull', 'build', 'restart', 'stop', 'start', 'kill', 'rm -f', 'down'])
+    await client.runs(`compose ${command}`, undefined, options)
 }
 
 async function administer(client: Client): Promise<void> {
@@ -297,7 +291,7 @@ async function administer(client: Client): Promise<void> {
   await client.runs('audit', /ops/)
   await client.awaits('status', /no problem/i)
   await client.runs('support-bundle -o bundle.tgz')
-  if (client.has('ui')) await client.starts('ui --no-open', /^http:\/\/127/m)
+  await client.starts('ui --no-open', /^http:\/\/127/m)
   await client.runs('swarm ca --rotate --quiet', /BEGIN CERTIFICATE/)
   await client.runs('swarm snapshots', /INDEX/)
   await client.runs('swarm update --autolock=true', /SWMKEY/)
@@ -308,15 +302,13 @@ async function administer(client: Client): Promise<void> {
 }
 
 async function restoreAndLeave(client: Client, test: Test): Promise<void> {
-  if (client.has('swarm backup')) {
-    await client.runs('swarm backup --passphrase-file text -o swarm.age')
-    await client.runs('swarm leave --force')
-    await client.runs(`swarm init --from-backup swarm.age --passphrase-file text --advertise-addr ${n1.address}`)
-    await client.awaits('node ls', /n2 +Ready/)
-    await client.runs(`swarm rejoin ${n1.address}:2377`, /needs no rejoin/, { host: n2, code: 1 })
-    for (const kind of ['user', 'notify'])
-      test.match((await n1.swarmctl([kind, 'ls'])).stdout, /early/, `the backup has what ${kind} ls lists`)
-  }
+  await client.runs('swarm backup --passphrase-file text -o swarm.age')
+  await client.runs('swarm leave --force')
+  await client.runs(`swarm init --from-backup swarm.age --passphrase-file text --advertise-addr ${n1.address}`)
+  await client.awaits('node ls', /n2 +Ready/)
+  await client.runs(`swarm rejoin ${n1.address}:2377`, /needs no rejoin/, { host: n2, code: 1 })
+  for (const kind of ['user', 'notify'])
+    test.match((await n1.swarmctl([kind, 'ls'])).stdout, /early/, `the backup has what ${kind} ls lists`)
   await client.runs('service rm web talks')
   await client.awaits('ps', /^(?!.*web\.)/s)
   await client.runs('network rm back')
@@ -326,28 +318,26 @@ async function restoreAndLeave(client: Client, test: Test): Promise<void> {
   await client.runs('swarm leave --force')
 }
 
-for (const commit of RELEASES) {
-  t.test(`the swarmctl of ${commit} keeps working`, { timeout: 1_200_000 }, async (t) => {
-    const client = new Client(t, await releasedBuild(commit), n1)
-    await client.readHelp()
-    t.ok(client.untried.size > 50, `its help lists ${client.untried.size} commands`)
-    for (const part of [
-      formCluster,
-      useServices,
-      useRoutes,
-      useVolumes,
-      useStacks,
-      useProjects,
-      useCompose,
-      administer,
-      restoreAndLeave,
-    ])
-      await part(client, t)
-    // The commands of `cluster` need hosts with sshd and systemd, which this lab lacks.
-    t.same(
-      [...client.untried].filter((command) => !command.startsWith('cluster ')),
-      [],
-      'no other command is left out',
-    )
-  })
-}
+t.test('the swarmctl of the last release keeps working', { timeout: 1_200_000 }, async (t) => {
+  const client = new Client(t, await releasedBuild(LAST_RELEASE), n1)
+  await client.readHelp()
+  t.ok(client.untried.size > 50, `its help lists ${client.untried.size} commands`)
+  for (const part of [
+    formCluster,
+    useServices,
+    useRoutes,
+    useVolumes,
+    useStacks,
+    useProjects,
+    useCompose,
+    administer,
+    restoreAndLeave,
+  ])
+    await part(client, t)
+  // The commands of `cluster` need hosts with sshd and systemd, which this lab lacks.
+  t.same(
+    [...client.untried].filter((command) => !command.startsWith('cluster ')),
+    [],
+    'no other command is left out',
+  )
+})

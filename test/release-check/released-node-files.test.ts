@@ -1,5 +1,5 @@
-// An upgrade can be rolled back while one manager is old, so the last release must read the node files with their checksums. With two
-// managers, a write succeeds only if both have their identity, their member's id and the key of their log.
+// The node files of 0.3.0 get their checksums, and the last release reads them after a rollback. With two managers, a write succeeds only
+// if both have their identity, their member's id and the key of their log.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,9 +8,12 @@ import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { readState } from '../../lab/state.ts'
+import { PIN_LABEL } from '../../src/api/cluster/rollout.ts'
+import type { SwarmJson } from '../../src/api/responses/docker-json.ts'
 import { checked } from '../../src/lib/encoding/checksum.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { LAST_RELEASE, releasedPrograms } from '../support/released-build.ts'
+import { upgradeAtOnce } from './upgrade-at-once.ts'
 
 const WAIT_MS = 120_000
 const FILES = ['identity.json', 'membership.json', 'raft.key']
@@ -22,13 +25,16 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 2, workers: 0, images: false })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-const released = { ...current, program: join(await releasedBuild('6ee9a00'), 'swarmd.mjs') }
+const unchecked = { ...current, ...(await releasedPrograms('6ee9a00')) }
+const released = { ...current, ...(await releasedPrograms(LAST_RELEASE)) }
 const pathOf = (file: string): string => join(n2.paths.swarmdData, 'swarm', file)
 const textOf = (file: string): string => readFileSync(pathOf(file), 'utf8')
 const checksums = (): readonly string[] => FILES.map((file) => checked(textOf(file)).kind)
 
-for (const host of lab.hosts) await host.restartSwarmd(released)
+for (const host of lab.hosts) await host.restartSwarmd(unchecked)
 const cluster = await Cluster.form(lab)
+const { Version, Spec } = await cluster.api<SwarmJson>(n1, 'GET', '/swarm')
+await cluster.api(n1, 'POST', `/swarm/update?version=${Version?.Index}`, { ...Spec, Labels: { [PIN_LABEL]: 'true' } })
 const { NodeID } = await cluster.swarmState(n2)
 const { raftId } = JSON.parse(textOf('membership.json')) as { readonly raftId: string }
 
@@ -41,7 +47,7 @@ async function isSameManager(t: Test, label: string): Promise<void> {
 
 t.test('the release reads the files with their checksums', async (t) => {
   t.same(checksums(), ['unchecked', 'unchecked', 'unchecked'])
-  await n2.restartSwarmd(current)
+  await upgradeAtOnce(cluster, current)
   await isSameManager(t, 'upgraded')
   await n2.stopSwarmd()
   t.same(checksums(), ['intact', 'intact', 'intact'])

@@ -17,27 +17,20 @@ import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { poll } from '../../src/lib/async/poll.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
-import { LAST_RELEASE } from '../support/released-build.ts'
+import { builtVersion } from '../support/built-version.ts'
+import { LAST_RELEASE, releasedBuild } from '../support/released-build.ts'
 
 const LIMIT_MS = 900_000
-/** `headLines` are the first lines of its swarmd, which say how to run it and, since 0.4.0, which version it is. */
-const RELEASES = {
-  ce13072: { version: '0.8.0~released+ce130725', headLines: 2 },
-  '730416e': { version: '0.7.0~released+730416e4', headLines: 2 },
-  f0481de: { version: '0.6.0~released+f0481de2', headLines: 2 },
-  bf112e0: { version: '0.5.0~released+bf112e06', headLines: 2 },
-  '6c5a123': { version: '0.4.0~released+6c5a1239', headLines: 2 },
-  '6ee9a00': { version: '0.2.0~released', headLines: 1 },
-}
-const RELEASE = (process.env.ROLLING_FROM as keyof typeof RELEASES | undefined) ?? LAST_RELEASE
-const { version: OLD, headLines } = RELEASES[RELEASE]
+const OLD = builtVersion(await releasedBuild(LAST_RELEASE)).version
+/** The first lines of a swarmd say how to run it and which version it is. */
+const HEAD_LINES = 2
 
 t.setTimeout(4 * LIMIT_MS)
 const folder = mkdtempSync(join(tmpdir(), 'rolling-'))
 t.teardown(() => rmSync(folder, { recursive: true }))
 const [lab] = await Promise.all([
   DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2erolling', images: 'base' }),
-  must([join(projectRoot, 'test/release-check/released-packages.sh'), RELEASE, folder], { timeoutMs: LIMIT_MS }),
+  must([join(projectRoot, 'test/release-check/released-packages.sh'), LAST_RELEASE, folder], { timeoutMs: LIMIT_MS }),
 ])
 t.teardown(() => lab.down())
 const [n1, n2, n3] = lab.machines as [DebianMachine, DebianMachine, DebianMachine]
@@ -165,7 +158,7 @@ async function packageWith(name: string, program: string): Promise<string> {
   const [tree, file] = [join(folder, name), join(folder, `${name}.deb`)]
   await must(['dpkg-deb', '--raw-extract', released, tree])
   const swarmd = (await must(['find', tree, '-name', 'swarmd.mjs', '-type', 'f'])).trim()
-  const head = readFileSync(swarmd, 'utf8').split('\n', headLines)
+  const head = readFileSync(swarmd, 'utf8').split('\n', HEAD_LINES)
   writeFileSync(swarmd, [...head, program, ''].join('\n'))
   await must(['dpkg-deb', '--root-owner-group', '-Znone', '--build', tree, file])
   return file
@@ -236,39 +229,37 @@ t.test('an upgrade whose client is killed at each step finishes', async (t) => {
   await isUndisturbed(t)
 })
 
-// All nodes run this build by now, so one release is enough.
-if (RELEASE === LAST_RELEASE)
-  t.test(
-    'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
-    async (t) => {
-      t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
-      await sh(n3, 'touch /run/reboot-required')
-      t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), {
-        code: 0,
-        output: /order:\n {2}n3; only this node runs web($|\n(?! ))/,
-      })
-      t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
-      const earlier = await bootIds()
-      t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
-      t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
-      t.same(
-        await onAll('journalctl --list-boots --quiet | grep -c "^ *-\\?[0-9]"'),
-        ['2', '2', '2'],
-        'each has rebooted once',
-      )
-      t.equal(
-        await ctl('node', 'ls', '--format', '{{.Status}} {{.Availability}}'),
-        'Ready Active\nReady Pause\nReady Active',
-      )
-      t.same(
-        (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
-        [2, 0, 1],
-      )
-      const db = '$(docker ps -qf "name=^db[.]")'
-      t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
-      const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
-      t.match(volume, { Node: 'n1', Copies: [{ Node: 'n3' }] })
-      const { answered, lost } = await loadWithout()
-      t.same(lost, [], `none of ${answered} requests is lost`)
-    },
-  )
+t.test(
+  'a reboot of all nodes loses no request, although both replicas are on one, and the client is killed',
+  async (t) => {
+    t.match(await cluster(t, ['reboot', '--if-required', '--force']), { code: 0, output: 'No node needs a reboot.' })
+    await sh(n3, 'touch /run/reboot-required')
+    t.match(await cluster(t, ['reboot', '--if-required', '--dry-run']), {
+      code: 0,
+      output: /order:\n {2}n3; only this node runs web($|\n(?! ))/,
+    })
+    t.match(await cluster(t, ['reboot', '--dry-run']), { code: 0, output: /Warning: with autolock.*swarm unlock/ })
+    const earlier = await bootIds()
+    t.ok((await withKills(t, ['reboot', '--timeout', '10m'])) >= 4)
+    t.equal(new Set([...earlier, ...(await bootIds())]).size, 6)
+    t.same(
+      await onAll('journalctl --list-boots --quiet | grep -c "^ *-\\?[0-9]"'),
+      ['2', '2', '2'],
+      'each has rebooted once',
+    )
+    t.equal(
+      await ctl('node', 'ls', '--format', '{{.Status}} {{.Availability}}'),
+      'Ready Active\nReady Pause\nReady Active',
+    )
+    t.same(
+      (await containers()).map((ids) => ids.split('\n').filter(Boolean).length),
+      [2, 0, 1],
+    )
+    const db = '$(docker ps -qf "name=^db[.]")'
+    t.equal(await sh(n1, `docker cp ${db}:/data/file - | tar -xO`), 'kept', 'db runs with its data')
+    const [volume] = JSON.parse(await sh(n1, 'swarmctl volume inspect data')) as VolumeJson[]
+    t.match(volume, { Node: 'n1', Copies: [{ Node: 'n3' }] })
+    const { answered, lost } = await loadWithout()
+    t.same(lost, [], `none of ${answered} requests is lost`)
+  },
+)

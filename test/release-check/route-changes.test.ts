@@ -1,8 +1,7 @@
 // One service's change never touches another's traffic: slow downloads, a WebSocket, an idle connection and new
-// connections go on while routes change beside 1,000 others. The cluster begins on the build of the commit FROM.
+// connections go on while routes change beside 1,000 others. The only node begins on the build of the commit FROM.
 
 import { spawn } from 'node:child_process'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../lab/https-load.ts'
 import { PROXY_IMAGE } from '../../lab/images.ts'
@@ -11,7 +10,7 @@ import { defaultLabDir } from '../../lab/layout.ts'
 import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
-import { releasedBuild } from '../support/released-build.ts'
+import { releasedPrograms } from '../support/released-build.ts'
 
 const FROM = process.env.FROM ?? '57b85b2'
 const GET = 'GET / HTTP/1.1\r\nHost: shop.test\r\n'
@@ -24,7 +23,7 @@ t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: 'https' })
 const node = lab.host('n1')
 const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-await node.restartSwarmd({ ...current, program: join(await releasedBuild(FROM), 'swarmd.mjs') })
+await node.restartSwarmd({ ...current, ...(await releasedPrograms(FROM)) })
 const web = new Web(await Cluster.form(lab))
 await web.set(`image=${PROXY_IMAGE}`)
 await web.create('shop', '--label=io.swarmctl.http=shop.test')

@@ -1,4 +1,4 @@
-// The only server is upgraded from each release in the middle of an update, and goes back before its end. The feature level is pinned, as
+// The only server is upgraded from the last release in the middle of an update, and goes back before its end. The feature level is pinned, as
 // `cluster upgrade` does. A new task becomes healthy only when the test says so.
 
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import type { SwarmJson } from '../../src/api/responses/docker-json.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { bareLab, leaveAll } from '../e2e/support/fresh-cluster.ts'
 import { startLoad } from '../e2e/support/outside.ts'
-import { RELEASES, releasedBuild } from '../support/released-build.ts'
+import { LAST_RELEASE, releasedBuild } from '../support/released-build.ts'
 
 const WAIT_MS = 180_000
 const REPLICAS = 3
@@ -37,22 +37,15 @@ async function newContainers(service: string, health: string): Promise<readonly 
   return (await n1.docker(['ps', '-q', ...filters], { to: 'engine' })).stdout.split('\n').filter(Boolean)
 }
 
-/**
- * After parallel removals, Docker 20.10 may count an endpoint that is gone, and keeps its network until a restart. The first two releases
- * start no task while an earlier cluster's network has the name `ingress`.
- */
-async function restartIfIngressIsLeft(): Promise<void> {
-  if ((await n1.docker(['network', 'inspect', 'ingress'], { to: 'engine' })).code === 0) await n1.restartEngine()
-}
-
-for (const commit of RELEASES) {
-  t.test(`an update goes on slot by slot from ${commit} to this build and back`, { timeout: 900_000 }, async (t) => {
-    const released = { ...current, program: join(await releasedBuild(commit), 'swarmd.mjs') }
+t.test(
+  'an update goes on slot by slot from the last release to this build and back',
+  { timeout: 900_000 },
+  async (t) => {
+    const released = { ...current, program: join(await releasedBuild(LAST_RELEASE), 'swarmd.mjs') }
     t.teardown(async () => {
       await n1.restartSwarmd(current)
       await leaveAll(lab)
     })
-    await restartIfIngressIsLeft()
     await n1.restartSwarmd(released)
     const cluster = await Cluster.form(lab, 'swarmd', (host) => (host === n1 ? 'manager' : 'outside'))
     const swarmctl = (line: string, ...more: readonly string[]): Promise<string> =>
@@ -110,5 +103,5 @@ for (const commit of RELEASES) {
     t.strictSame(healthy.flat().sort(), passed.sort(), 'each slot was replaced once')
     const { failures, sent } = await clients.stop()
     t.strictSame(failures, [], `none of ${sent} requests was lost`)
-  })
-}
+  },
+)

@@ -15,6 +15,7 @@ export const GATE: Readonly<Record<string, readonly string[]>> = {
   'true reports of failures': ['soak/monitoring/status'],
   'everyday commands on a database': ['soak/volumes/ledger'],
   'the upgrade from the last release, and back': ['release-check/rolling', 'release-check/upgrade-in-update'],
+  'the upgrade from an older release': ['release-check/all-at-once'],
   'every stored format': [
     'release-check/stored-states',
     'release-check/stored-files',

@@ -26,3 +26,9 @@ export async function releasedBuild(commit: string): Promise<string> {
   const folder = await must([join(projectRoot, 'test/support/released-build.sh'), commit], { timeoutMs: BUILD_MS })
   return join(folder.trim(), 'dist')
 }
+
+/** The options of a lab's host that has both programs of the release. This build's swarmctl refuses a swarmd before LAST_RELEASE. */
+export async function releasedPrograms(commit: string): Promise<{ readonly program: string; readonly client: string }> {
+  const folder = await releasedBuild(commit)
+  return { program: join(folder, 'swarmd.mjs'), client: join(folder, 'swarmctl.mjs') }
+}
