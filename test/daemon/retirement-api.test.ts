@@ -15,6 +15,7 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { PeerClient } from '../../src/lib/net/tls-request.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
@@ -190,7 +191,9 @@ t.test('without an answer, a worker judges by its tasks and its engine', async (
 })
 
 t.test('a manager’s refusal names its data, unless the cluster would end with it', async (t) => {
-  const api = await withData(t, { manager: { raftId: '2', address: '127.0.0.2:2377', featureLevel: 1 } })
+  const api = await withData(t, {
+    manager: { raftId: '2', address: '127.0.0.2:2377', featureLevel: OWN_FEATURE_LEVEL },
+  })
   api.cluster.become({ nodeId: 'a' })
   t.match(await swarmctl(api, 'swarm leave'), /as a manager[\s\S]*volume data[\s\S]*`swarmctl node demote a`/)
   const last = await withData(t)

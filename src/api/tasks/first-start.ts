@@ -17,7 +17,7 @@ export function hasDefaultFirstStart(labels: Labels | undefined): boolean {
   return labels?.[SERVICE.firstStart.label] === DEFAULT_FIRST_START
 }
 
-/** The task with the time that the leader has given it in its label, where every version of the worker reads it. */
+/** The task with the time that the leader has given it in its label, where a worker of 0.9.0 reads it too. */
 export function withGivenFirstStart(task: Task): Task {
   const { givenFirstStartMs, serviceLabels } = task
   if (givenFirstStartMs === undefined) return task
@@ -27,7 +27,7 @@ export function withGivenFirstStart(task: Task): Task {
 /** Until when a task that fails its check runs on at the latest (RFC 3339); undefined if its first start is not what keeps it running. */
 export function firstStartEnd({ status, serviceLabels, desiredState, givenFirstStartMs }: Task): string | undefined {
   if (status.state !== 'starting' || desiredState !== 'running' || status.isUnconfirmed) return undefined
-  // An older worker reports neither the health nor the container's start.
+  // A status that an earlier version has stored has neither the health nor the container's start.
   const isFailing = status.startedAt ? status.health === 'unhealthy' : status.cause?.HealthCheck !== undefined
   const limitMs = isFailing && !checksReadiness(serviceLabels) && (givenFirstStartMs ?? firstStartMs(serviceLabels))
   const startMs = parseTime(status.startedAt ?? status.timestamp)

@@ -1,6 +1,5 @@
 // `swarmctl compose exec` and `run`.
 
-import { LEVELS } from '../../../api/feature-levels.ts'
 import { withFreshVolumes } from '../../../api/mounts/fresh-volumes.ts'
 import { runServiceName } from '../../../api/projects/run-service.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
@@ -24,7 +23,7 @@ import { withSpecs } from '../stack/desired-stack.ts'
 import { planFolderEdits } from '../up/data-plan.ts'
 import { type PlannedProject, type ProjectState, planProject, readProject } from '../up/plan-project.ts'
 import { buildMode } from '../up/project-builds.ts'
-import { keyOf, withDependencies } from '../up/selection.ts'
+import { serviceKeyOf, withDependencies } from '../up/selection.ts'
 import { dataSite, deployProject } from '../up/up.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
 import { withFlags } from './flags.ts'
@@ -107,10 +106,8 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
       needed ? undefined : state,
     ))!
   })
-  const { Actions, ImageVolumes, FeatureLevel = 0 } = planned.prepared.plan
-  const outside = FeatureLevel >= LEVELS.externalServices && standsForText(planned.prepared.desired.services[0]!.Spec)
+  const outside = standsForText(planned.prepared.desired.services[0]!.Spec)
   if (outside) throw new CliError(`${outside}, and has no container: run the command in another service`)
-  if (!ImageVolumes) throw new CliError('compose run needs a newer swarmd on every manager: use `swarmctl run`')
   const { warnings, ...mounts } = addedMounts(context, planned, asked)
   for (const text of warnings) context.stderr.write(`${text}\n`)
   if (!flags.on('no-deps')) {
@@ -120,7 +117,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
     )
     await awaitCompletions(context, Spec)
   }
-  const { Name, Action, Changes } = Actions.find(({ Kind }) => Kind === 'service')!
+  const { Name, Action, Changes } = planned.prepared.plan.Actions.find(({ Kind }) => Kind === 'service')!
   const isDeployed = Action !== 'create' && !Changes.some(({ Path }) => Path.startsWith('TaskTemplate'))
   const service = isDeployed ? Name : runServiceName(Name, new SystemRandom().id())
   try {
@@ -149,7 +146,7 @@ export async function run(context: Context, flags: Flags, [name = '', ...Cmd]: r
 async function checkedProject(context: Context, flags: Flags, name: string): Promise<ProjectState> {
   const state = await readProject(context, flags, [name])
   const { model } = state.loaded
-  const keys = [keyOf(state.project.name, model, name)]
+  const keys = [serviceKeyOf(state.project.name, model, name)]
   requireEnvFiles(model, flags.on('no-deps') ? keys : withDependencies(model, keys))
   if (!flags.on('remove-orphans')) return state
   await removeOrphans(context, flags)
