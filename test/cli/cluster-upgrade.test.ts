@@ -22,7 +22,9 @@ async function pinnedWith(t: Test, SwarmdVersion: string, more: Partial<Node> = 
   const { folder, socket, cluster } = await serveApi(t)
   await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
   const stored = cluster.store.cluster()!
+  const manager = cluster.store.list('node')[0]!
   cluster.apply([
+    updateTo({ ...manager, description: { Hostname: 'n1', SwarmdVersion: '0.10.0' } }),
     updateTo({ ...stored, spec: { ...stored.spec, Labels: { [PIN_LABEL]: '1' } } }),
     { kind: 'create', object: { ...aNode('n2'), description: { Hostname: 'n2', SwarmdVersion }, ...more } },
   ])
