@@ -172,23 +172,31 @@ t.test('tasks without data move, and a slot that has moved before the refusal ke
   t.equal(await places(c, 'web'), 'n3 n3 n3')
 })
 
-t.test('no copy takes over by itself, even if that has begun before the refusal; a recovery does', async (t) => {
+t.test('no copy takes over by itself, but a recovery ends the wait', async (t) => {
+  const c = await running(t, spec([COPIED]))
+  await withCopy(c)
+  await refuse(c)
+  await c.clock.advance(HOUR_MS)
+  t.equal(step(c).kind, 'rest')
+  const move = { id: 'm', toNodeId: 'n2', cause: 'recovery', phase: 'installing', copy: record(c).copies[0]! } as const
+  await c.write([updateTo({ ...record(c), move })])
+  await c.clock.advance(1_000)
+  t.equal(step(c).kind, 'move')
+  t.match(waitText(c), /to move to node n2/)
+})
+
+t.test('a failover that has begun before the refusal is abandoned', async (t) => {
   const c = await running(t, spec([COPIED]))
   await withCopy(c)
   await c.takeDown('n1')
   await c.clock.advance(HOUR_MS)
   await keep(c)
-  const move = record(c).move!
-  t.equal(move.cause, 'failover')
+  t.equal(record(c).move?.cause, 'failover')
   await refuse(c)
   await keep(c)
   await c.clock.advance(HOUR_MS)
-  t.same([record(c).move, step(c).kind], [undefined, 'rest'])
+  t.equal(record(c).move, undefined)
   t.match(waitText(c), WAIT)
-  await c.write([updateTo({ ...record(c), move: { ...move, cause: 'recovery' } })])
-  await c.clock.advance(1_000)
-  t.equal(step(c).kind, 'move')
-  t.match(waitText(c), /to move to node n2/)
 })
 
 t.test('a new label lets the service start without its data', async (t) => {
@@ -210,7 +218,7 @@ t.test('status and why name the node, its version and the ways out, also after a
       {
         Kind: 'node-down',
         Summary: 'node n1 is refused, because its swarmd 0.8.0 is older than 0.9.0',
-        Advice: /^Upgrade swarmd on that node.*SWARMCTL_FORCE=1.*stop its containers.*node rm --force n1/,
+        Advice: /^Upgrade swarmd on that node.*SWARMCTL_FORCE=1.*stop its containers.*remove it/,
       },
       { Object: { Name: 'db' }, Cause: /waiting for node n1/ },
     ],

@@ -31,7 +31,7 @@ for (const level of [{ featureLevel: OLDEST_LEVEL - 1 }, {}])
     })
     const dialer = network.dialer('worker1')
     const { agent, stop } = startAgent([m1], {
-      dialer: { dial: (to) => dialer.dial(isOld ? { ...to, address: 'old:2377' } : to) },
+      dialer: { dial: ({ nodeId: _any, ...to }) => dialer.dial(isOld ? { ...to, address: 'old:2377' } : to) },
     })
     await clock.advance(120_000)
     t.match(engine.containers(), [{ state: 'running' }])

@@ -6,7 +6,7 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { hasOldRecord } from '../membership/peer-floor.ts'
 import { OWN_FEATURE_LEVEL } from '../store/own-level.ts'
 import type { StoreView } from '../store/types.ts'
-import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import type { Finding, ProblemFacts } from './problem.ts'
 
 type Texts = Pick<Finding, 'Cause' | 'Advice'>
@@ -14,11 +14,10 @@ type Texts = Pick<Finding, 'Cause' | 'Advice'>
 /** What a refused node adds to the finding that it is down. */
 export function refusedTexts(view: StoreView, node: Node): Texts & Pick<Finding, 'Summary'> {
   const version = node.description.SwarmdVersion
-  const demote = node.spec.Role === 'manager' ? 'demote it, ' : ''
   return {
     Summary: `${node.manager ? 'manager' : 'node'} ${nodeName(view, node.id)} is refused, because its swarmd${version ? ` ${version}` : ''} is older than ${OLDEST_VERSION}`,
     Cause: 'its containers keep running, so its tasks with data get no successor',
-    Advice: `Upgrade swarmd on that node to this version; a package needs SWARMCTL_FORCE=1 in its environment for that. Its tasks with data then go on. To give it up instead, stop its containers, ${demote}and run "swarmctl node rm --force ${nodeReference(view, node.id)}".${levelAdvice(view, node)}`,
+    Advice: `Upgrade swarmd on that node to this version; a package needs SWARMCTL_FORCE=1 in its environment for that. Its tasks with data then go on. To give it up instead, stop its containers, see where else its data is, and remove it.${levelAdvice(view, node)}`,
   }
 }
 
