@@ -91,7 +91,7 @@ t.test('upgraded managers form the cluster one after the other, and the last one
   await start('n2', 'new')
   for (const id of ['n1', 'n2']) await report(id, OWN_FEATURE_LEVEL)
   t.equal(storedLevel(n1.store.cluster()!), OLDEST_LEVEL)
-  t.match(problems(leader()).find(({ Object }) => Object.ID === 'n3')?.Advice, /the feature level stays at 17\.$/)
+  t.match(problems(leader()).find((one) => one.Object.ID === 'n3')?.Advice, /the feature level stays at 17\.$/)
   const n3 = await start('n3', 'new')
   t.equal(leaderSeenBy(n3), leader().nodeId)
   await report('n3', OWN_FEATURE_LEVEL)

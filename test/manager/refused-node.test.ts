@@ -132,20 +132,23 @@ for (const [what, given] of [
     )
   })
 
-t.test('a drain, an update or a scale through zero starts no successor, but the removal of the node does', async (t) => {
-  const c = await running(t, spec([NFS]))
-  await refuse(c)
-  await c.setAvailability('n1', 'drain')
-  t.equal(await places(c), '')
-  await c.setImage('db', 'ok:v2')
-  t.equal(await places(c), '')
-  await c.scale('db', 0)
-  await places(c)
-  await c.scale('db', 1)
-  t.equal(await places(c), '')
-  await c.clock.wait(removeNode({ ...c.context(random), objectId: 'id' }, 'n1', true), 1_000, 'the removal')
-  t.equal(await places(c), 'n2')
-})
+t.test(
+  'a drain, an update or a scale through zero starts no successor, but the removal of the node does',
+  async (t) => {
+    const c = await running(t, spec([NFS]))
+    await refuse(c)
+    await c.setAvailability('n1', 'drain')
+    t.equal(await places(c), '')
+    await c.setImage('db', 'ok:v2')
+    t.equal(await places(c), '')
+    await c.scale('db', 0)
+    await places(c)
+    await c.scale('db', 1)
+    t.equal(await places(c), '')
+    await c.clock.wait(removeNode({ ...c.context(random), objectId: 'id' }, 'n1', true), 1_000, 'the removal')
+    t.equal(await places(c), 'n2')
+  },
+)
 
 t.test('a successor that an update has prepared on another node does not start', async (t) => {
   const c = await running(t, spec([NFS]))
@@ -225,5 +228,5 @@ t.test('status and why name the node, its version and the ways out, also after a
   )
   t.match(told(c, 'db'), 'that node is refused until')
   t.notMatch(told(c, 'db'), 'about to choose')
-  t.match(told(c, 'n1'), 'it is refused, but its containers keep running')
+  t.match(told(c, 'n1'), /it is refused, but its containers keep running.*to give it up instead.*node rm n1/)
 })

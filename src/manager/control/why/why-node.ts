@@ -99,6 +99,7 @@ function afterLoss(view: StoreView, node: Node, nowMs: number): readonly string[
   if (runsNothing(node.description)) return data
   const run = (verb: string): string => `\`swarmctl node ${verb} ${nodeReference(view, node.id)}\``
   const steps = node.spec.Role === 'manager' ? `${run('demote')} and then ${run('rm')} remove` : `${run('rm')} removes`
+  if (isRefused(node)) return [...data, `to give it up instead, stop its containers; after that, ${steps} it`]
   return [
     ...data,
     data.length > 0
