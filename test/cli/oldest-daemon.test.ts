@@ -1,7 +1,9 @@
 // What swarmctl does with a daemon that lacks what it relies on: a swarmd or a cluster from before 0.9.0, or a Docker Engine.
 
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { OLDEST_LEVEL } from '../../src/api/feature-levels.ts'
@@ -11,16 +13,22 @@ import { swarmctl } from './compose-run.ts'
 
 const FILE = 'services: {web: {image: x}}'
 const DEPLOY = 'stack deploy -d --resolve-image=never -c - shop'
+const ANSWERS: Readonly<Record<string, object>> = {
+  '/info': { Swarm: { ControlAvailable: true } },
+  '/swarmd/stacks/shop/plan': { FeatureLevel: OLDEST_LEVEL - 1 },
+}
 
 /** A daemon that calls itself swarmd `version`, and has no objects. */
 async function daemonOf(t: Test, version: string) {
-  const HOME = t.testdir()
+  const HOME = mkdtempSync(join(tmpdir(), 'oldest-'))
+  t.teardown(() => rmSync(HOME, { recursive: true }))
   const socket = join(HOME, 's')
   const requests: string[] = []
   const daemon = createServer(({ method, url = '' }, response) => {
-    requests.push(`${method} ${url.replace(/^\/v[\d.]+|\?.*/g, '')}`)
+    const path = url.replace(/^\/v[\d.]+|\?.*/g, '')
+    requests.push(`${method} ${path}`)
     response.writeHead(200, { Server: `swarmd/${version} (linux)`, 'Api-Version': '1.51' })
-    response.end(url.endsWith('/info') ? '{"Swarm":{"ControlAvailable":true}}' : '[]')
+    response.end(JSON.stringify(ANSWERS[path] ?? []))
   })
   await once(daemon.listen(socket), 'listening')
   t.teardown(() => void daemon.close().closeAllConnections())
@@ -48,10 +56,9 @@ t.test('later versions are served, and their check costs no request', async (t) 
 })
 
 t.test('nothing is deployed to a cluster whose upgrade to 0.9.0 is not finished', async (t) => {
-  const served = await ServedCluster.start(t, OLDEST_LEVEL - 1)
-  const ran = await served.swarmctl(DEPLOY.split(' '), { stdin: FILE })
-  t.match(ran, { exitCode: 1, stderr: /upgrade to 0\.9\.0 is not finished.*--finish/s })
-  t.equal(served.cluster.store.count('service'), 0)
+  const { requests, run } = await daemonOf(t, '0.9.0+c6368a69')
+  t.match(await run(DEPLOY), { exitCode: 1, stderr: /upgrade to 0\.9\.0 is not finished.*--finish/s })
+  t.equal(requests.at(-1), 'POST /swarmd/stacks/shop/plan')
 })
 
 t.test('a command that needs swarmd says so on a Docker Engine', async (t) => {

@@ -653,7 +653,7 @@ t.test('a deployment that is refused halfway removes what it has created', async
   t.match(await overlap(), {
     exitCode: 1,
     stdout: /Removing network st_m\n$/,
-    stderr: /^failed to create network st_n/,
+    stderr: /^Note: .* is a Docker Engine.*\nfailed to create network st_n/,
   })
   t.match(await late(), {
     exitCode: 1,

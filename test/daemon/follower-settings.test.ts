@@ -35,5 +35,6 @@ t.test('a follower refuses a newer setting without asking the leader', async (t)
   t.match((await post('/services/create', { ...Spec, Name: 'other' })).text, refusal)
   t.match((await post('/services/shop_web/update?version=1', Spec)).text, refusal)
   t.match((await post('/swarmd/stacks/shop/plan', { Services: [{ Spec }] })).text, refusal)
-  t.equal(forwarded().length, 0)
+  // The records of the refusals go to the leader.
+  t.notOk(forwarded().some(({ args: [, { path }] }) => path !== '/forwarded/swarmd/audit'))
 })

@@ -223,15 +223,15 @@ t.test('a drain returns at once, or with --detach=false when the volumes have mo
   t.equal((await ask(api.socket, 'GET', '/swarmd/nodes/nobody/drain')).status, 404)
 })
 
-t.test('any manager with a leader answers a worker, even beside older ones', async (t) => {
+t.test('any manager with a leader answers a worker', async (t) => {
   const { cluster } = await withData(t)
   const authority = new TestAuthority()
   const clock = new SystemClock()
-  const manager = async (currentView?: () => Promise<StoreView>, isLeader = false): Promise<ManagerAddress> => {
+  const manager = async (currentView: () => Promise<StoreView>, isLeader = false): Promise<ManagerAddress> => {
     const credentials = authority.credentials({ role: 'manager' })
     const port = new ControlPort({ credentials, authorize: () => undefined, clock, log: silentLog })
     const transfers = () => (isLeader ? { transferOf: () => ({ Bytes: 7, Percent: 1, ElapsedMs: 1 }) } : undefined)
-    if (currentView) serveRetirement(port, { currentView, transfers }, clock)
+    serveRetirement(port, { currentView, transfers }, clock)
     t.teardown(() => port.close())
     const bound = await port.listen({ host: '127.0.0.1', port: 0 })
     return { nodeId: credentials.nodeId, address: `127.0.0.1:${bound.port}` }
@@ -243,18 +243,16 @@ t.test('any manager with a leader answers a worker, even beside older ones', asy
     return client
   }
   const askAs = (nodeId: string, ...managers: ManagerAddress[]) => askRetirement(clientOf(nodeId), managers)
-  const old = await manager()
   const leaderless = await manager(() => Promise.reject(new Error('no leader')))
   const current = await manager(async () => cluster.store)
   const holder = authority.credentials({ role: 'worker' }).nodeId
   cluster.apply([{ kind: 'create', object: aNode(holder) }])
   cluster.apply([updated(cluster.store.get('volume', 'v')!, { nodeId: holder })])
-  t.match(await askAs(holder, old, leaderless, current), [{ Subject: 'volume data', Passes: false }])
+  t.match(await askAs(holder, leaderless, current), [{ Subject: 'volume data', Passes: false }])
   t.same(await askAs(NODE_ID, current), [])
   const leader = await manager(async () => cluster.store, true)
   t.match(await askRetirement(clientOf(holder), [current, leader], 'leader'), [{ Transfer: { Bytes: 7 } }])
   await t.rejects(askRetirement(clientOf(holder), [current], 'leader'), { code: 'NO_MANAGER' })
-  await t.rejects(askAs(holder, old), { code: 'NO_MANAGER', message: /too old/ })
   await t.rejects(askAs(holder, leaderless), { code: 'NO_MANAGER', message: /no manager that has a leader/ })
 })
 

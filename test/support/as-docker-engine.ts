@@ -8,10 +8,9 @@ import type { Test } from 'tap'
 export async function asDockerEngine(test: Pick<Test, 'teardown'>, socket: string): Promise<string> {
   const engine = createServer((asked, response) => {
     const { method, url: path = '', headers } = asked
-    if (path.includes('/swarmd/'))
-      return void response.writeHead(404, { Server: 'Docker/28.5.1 (linux)' }).end('page not found')
+    if (path.includes('/swarmd/')) return void response.writeHead(404).end('page not found')
     const passed = request({ socketPath: socket, method, path, headers }, (answer) =>
-      answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+      answer.pipe(response.writeHead(answer.statusCode!, { ...answer.headers, server: 'Docker/28.5.1 (linux)' })),
     )
     asked.pipe(passed)
   })

@@ -90,9 +90,13 @@ export class ApiClient {
     return this.#greeting
   }
 
+  async #server(): Promise<string> {
+    return String((await this.#greet()).server)
+  }
+
   /** The error for a daemon that has not confirmed --as. A Docker Engine would ignore --as and use the admin's own rights. */
   #notHonoured(response: WholeAnswer): CliError {
-    if (response.statusCode !== 200) return refused(response, response.body, '/_ping')
+    if (response.statusCode !== 200) return refused(response, response.body)
     requireSupportedDaemon(this.#host, String(response.headers.server))
     return new CliError(`the daemon at ${this.#host} does not know --as, so nothing was sent: it is no swarmd`)
   }
@@ -100,7 +104,7 @@ export class ApiClient {
   async #noteOfEngine(): Promise<void> {
     if (this.#isNoted) return
     this.#isNoted = true
-    if (isDockerEngine(String((await this.#greet()).server))) this.#note(engineSwarmNote(this.#host))
+    if (isDockerEngine(await this.#server())) this.#note(engineSwarmNote(this.#host))
   }
 
   /** The parsed JSON of the answer. @throws {DaemonError | ConnectionError} */
@@ -117,14 +121,14 @@ export class ApiClient {
   async answer(method: string, path: string, options: RequestOptions = {}): Promise<WholeAnswer> {
     const answer = await this.#daemons.read(await this.#versioned(method, path, options))
     if (isSuccess(answer)) return answer
-    throw refused(answer, answer.body, path)
+    throw await this.#refused(path, answer, answer.body)
   }
 
   /** The answer's body as a stream. @throws {DaemonError | ConnectionError} */
   async stream(method: string, path: string, options: RequestOptions = {}): Promise<IncomingMessage> {
     const response = (await this.#daemons.send(await this.#versioned(method, path, options))) as IncomingMessage
     if (isSuccess(response)) return response
-    throw refused(response, await readAll(response), path)
+    throw await this.#refused(path, response, await readAll(response))
   }
 
   /**
@@ -134,11 +138,17 @@ export class ApiClient {
   async hijack(method: string, path: string, options: RequestOptions = {}): Promise<Duplex> {
     const answer = await this.#daemons.send({ ...(await this.#versioned(method, path, options)), upgrade: true })
     if (!(answer instanceof IncomingMessage)) return answer
-    throw refused(answer, await readAll(answer), path)
+    throw await this.#refused(path, answer, await readAll(answer))
+  }
+
+  async #refused(path: string, response: AnswerHead, body: string): Promise<DaemonError> {
+    const mayLackRoute = response.statusCode === 404 && path.startsWith('/swarmd/')
+    // An engine does not name itself in the answer for an unknown route.
+    return mayLackRoute && isDockerEngine(await this.#server()) ? new NoSwarmdError() : refused(response, body)
   }
 
   async #versioned(method: string, path: string, options: RequestOptions): Promise<ApiRequest> {
-    if (!suitsEveryRelease(method, path)) requireSupportedDaemon(this.#host, String((await this.#greet()).server))
+    if (!suitsEveryRelease(method, path)) requireSupportedDaemon(this.#host, await this.#server())
     if (changesSwarm(method, path, options.body)) await this.#noteOfEngine()
     return this.#request(method, `/v${await this.version()}${path}`, options)
   }
@@ -157,11 +167,10 @@ function isSuccess({ statusCode = 0 }: AnswerHead): boolean {
  * Creates the error for a refused request. A Docker Engine's message keeps the names of docker's commands, because
  * those commands change the engine's own Swarm.
  */
-function refused(response: AnswerHead, body: string, path: string): DaemonError {
+function refused(response: AnswerHead, body: string): DaemonError {
   const status = response.statusCode ?? 0
   const message = daemonMessage(body.trim(), status, response)
   const isEngines = isDockerEngine(String(response.headers.server))
-  if (isEngines && status === 404 && path.startsWith('/swarmd/')) return new NoSwarmdError()
   return new DaemonError(`Error response from daemon: ${isEngines ? message : ownCommands(message)}`, status)
 }
 
