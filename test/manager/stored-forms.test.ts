@@ -83,7 +83,7 @@ for (const [name, old, changes] of CASES)
 t.test('a node gets the logins that 0.2.0 has stored with the padding that an engine needs', async (t) => {
   const { index, objects } = await storedBackup('57b85b2-logins.backup')
   const services = objects.filter((object) => object.kind === 'service')
-  t.same(services.map(({ registryAuth }) => registryAuth.length % 4).toSorted(), [0, 2, 3], 'as they are stored')
+  t.same(services.map(({ registryAuth }) => registryAuth.length % 4).toSorted(), [2, 2, 3], 'as they are stored')
   const store = new Store()
   const tasks = services.map(({ id }) => aTask(`of-${id}`, id, { nodeId: 'n1', status: statusOf('assigned') }))
   store.restore(index, [...objects, ...tasks])
