@@ -1,5 +1,6 @@
 // The data plane records that nodes get: which, when, and how end points are withdrawn before their tasks stop.
 
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/networks/data-plane.ts'
 import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
@@ -17,13 +18,13 @@ import type { Change } from '../../src/manager/store/types.ts'
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
-import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
+import { Dispatched, type FakeWorker, HELLO_ADDRESS, node } from './support/dispatched.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 const numbered = (number: number, over: Partial<Node> = {}): Node =>
   node(`n${number}`, {
     number,
-    status: { state: 'unknown', message: '', address: `192.0.2.${number % 250}` },
+    status: { state: 'unknown', message: '', address: HELLO_ADDRESS },
     dataPathAddress: `198.51.100.${number % 250}`,
     ...over,
   })
@@ -568,7 +569,7 @@ t.test(
 )
 
 t.test('a peer record contains the manager’s control port, which may differ', async (t) => {
-  const manager = numbered(1, { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: 1 } })
+  const manager = numbered(1, { manager: { raftId: '1', address: '192.0.2.1:3377', featureLevel: OWN_FEATURE_LEVEL } })
   const cluster = await Dispatched.start(manager, numbered(2))
   const one = await cluster.session('n2')
   const { peers } = held(one).state

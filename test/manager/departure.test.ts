@@ -1,6 +1,7 @@
 // A planned stop of swarmd, with the real worker, witness and dispatcher on virtual time: who gets new connections, and when the node
 // is down.
 
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { TIMES } from '../../src/api/times.ts'
@@ -34,7 +35,7 @@ function machine(cluster: Dispatched, nodeId: string) {
       managers: [{ nodeId: '', address: 'm1:2377' }],
       address: nodeId,
       dataPathAddress: '',
-      featureLevel: 2,
+      featureLevel: OWN_FEATURE_LEVEL,
       describe: (description) => description,
       onClusterChange: () => {},
     })
@@ -205,7 +206,7 @@ t.test('the successor of a task that still writes on a node that shuts down wait
 
 t.test("a manager's record tells its return from a planned stop", async (t) => {
   const { cluster, clock, store, n1 } = await world()
-  const manager = { raftId: 'n1', address: '', featureLevel: 2 }
+  const manager = { raftId: 'n1', address: '', featureLevel: OWN_FEATURE_LEVEL }
   await cluster.write([updateTo({ ...store.get('node', 'n1')!, manager })])
   await clock.advance(10_000)
   t.equal(store.get('node', 'n1')?.returnedAt, undefined)

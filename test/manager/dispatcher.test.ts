@@ -1,5 +1,6 @@
 // The dispatcher as workers see it: the messages that they get, which of their reports count, and when they are down.
 
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
@@ -8,6 +9,7 @@ import { redirect } from '../../src/manager/dispatcher/redirect.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { Semaphore } from '../../src/manager/dispatcher/semaphore.ts'
 import { aRelease, aSecret, aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
+import { restMs, TIMES } from '../../src/api/times.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
 const TIMESTAMP = '2026-01-01T00:00:01.000000000Z'
@@ -190,7 +192,7 @@ t.test('a node that is silent for one period is down; heartbeats prevent that', 
   worker.silence()
   await cluster.clock.advance(3_900)
   t.equal(cluster.state('n1'), 'ready')
-  await cluster.clock.advance(1_600)
+  await cluster.clock.advance(restMs(TIMES.paceMs.small) + 1_600)
   t.equal(cluster.state('n1'), 'down')
   t.not(cluster.store.get('node', 'n1')?.downSince, '')
   t.equal(worker.closed?.code, SESSION_CLOSE.expired)
@@ -278,7 +280,7 @@ t.test('a connection without a hello closes when the leadership ends', async (t)
 })
 
 t.test('a follower tells workers the leader’s address', async (t) => {
-  const manager = { raftId: 'n2-a', address: 'm2:2377', featureLevel: 1 }
+  const manager = { raftId: 'n2-a', address: 'm2:2377', featureLevel: OWN_FEATURE_LEVEL }
   const cluster = await Dispatched.start(node('n1'), node('n2', { role: 'manager', manager }))
   const leader = { nodeId: 'n2', address: 'm2:2377' }
   cluster.network.listen('m1:2377', (connection) => redirect(connection, leader, cluster.store))
@@ -318,7 +320,7 @@ t.test('a change of the managers or of a node’s record reaches its worker', as
   const worker = await cluster.session('n1')
   const told = worker.heardOf('cluster').length
   const other = cluster.store.get('node', 'n2')!
-  const manager = { raftId: 'n2-a', address: 'm2:2377', featureLevel: 1 }
+  const manager = { raftId: 'n2-a', address: 'm2:2377', featureLevel: OWN_FEATURE_LEVEL }
   await cluster.write([{ kind: 'update', object: { ...other, manager }, expectedVersion: other.meta.version }])
   await cluster.clock.advance(10)
   t.same(worker.heardOf('cluster').at(-1)?.managers, [{ nodeId: 'n2', address: 'm2:2377' }])

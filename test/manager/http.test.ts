@@ -28,6 +28,7 @@ import { proxyService } from '../../src/manager/http/proxy-service.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
 import { ANN } from '../support/htpasswd.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 import { LeaderLoops } from './support/leader-loops.ts'
 
@@ -56,9 +57,9 @@ async function start(t: Test, order?: AcmeClient['order']) {
     loops.elect()
     await clock.advance(300)
   }
-  const set = (Labels: Labels, featureLevel = 5) => {
+  const set = (Labels: Labels) => {
     const cluster = store.cluster()!
-    const object = { ...cluster, featureLevel, spec: { ...cluster.spec, Labels } }
+    const object = { ...cluster, spec: { ...cluster.spec, Labels } }
     return done(world.propose([{ kind: 'update', object, expectedVersion: cluster.meta.version }]))
   }
   const request = (Name: string, Labels: Labels, more: object = {}) =>
@@ -169,15 +170,19 @@ t.test('the proxy waits for its ports and follows the settings', async (t) => {
   t.equal(proxyService(store), undefined, 'a name does not make a service the proxy')
 })
 
-t.test('a new proxy gets the default that every leader keeps, and an upgrade replaces no proxy', async (t) => {
-  const { create, set, store } = await start(t)
+t.test('a new proxy gets the default, and an upgrade replaces no proxy', async (t) => {
+  const { world, done, create, set, store } = await start(t)
   const image = () => proxyService(store)?.spec.TaskTemplate?.ContainerSpec?.Image
   await create('a', { [HTTP]: 'a.test' })
+  t.equal(image(), 'caddy:2.11.3')
+  const stored = proxyService(store)!
+  const template = stored.spec.TaskTemplate
+  const TaskTemplate = { ...template, ContainerSpec: { ...template?.ContainerSpec, Image: 'caddy:2.11.2' } }
+  await done(world.propose([updateTo({ ...stored, spec: { ...stored.spec, TaskTemplate } })]))
+  await set({})
   t.equal(image(), 'caddy:2.11.2')
-  await set({}, 14)
-  t.equal(image(), 'caddy:2.11.2')
-  await set({ [HTTP]: 'off' }, 14)
-  await set({}, 14)
+  await set({ [HTTP]: 'off' })
+  await set({})
   t.equal(image(), 'caddy:2.11.3')
   await set({ [`${HTTP}.image`]: 'caddy:2.11' })
   await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
@@ -233,10 +238,10 @@ t.test('behind a front, a proxy gets the trusted addresses', async (t) => {
   const { world, create, set } = await start(t)
   const worker = await world.session('n1')
   const step = () => worker.heardOf('sites').at(-1)?.set[0]?.routes[0]?.steps[0]?.kind
-  await set({}, 8)
+  await set({})
   await create('a', { [HTTP]: 'a.test', [`${HTTP}.allow`]: '10.0.0.0/8' })
   t.equal(step(), 'allow')
-  await set({ [`${HTTP}.trusted-proxies`]: '10.0.0.1' }, 8)
+  await set({ [`${HTTP}.trusted-proxies`]: '10.0.0.1' })
   t.equal(step(), 'allow')
   t.same(worker.heardOf('sites').at(-1)?.settings.trustedProxies, ['10.0.0.1/32'])
   for (const [name, value] of [
@@ -342,9 +347,9 @@ t.test('services that share a host learn whose certificate it has', async (t) =>
 
 t.test('the objects that the ACME settings name stay, and a missing one shows before an order', async (t) => {
   const { create, secret, set, done, context, why } = await start(t, async (request) => issued(request, Date.now()))
-  await set(ACME, 8)
+  await set(ACME)
   await create('a', { [HTTP]: 'a.test' })
-  await set({ ...ACME, [`${HTTP}.acme.trust`]: 'root', [`${HTTP}.acme.eab`]: 'eab' }, 8)
+  await set({ ...ACME, [`${HTTP}.acme.trust`]: 'root', [`${HTTP}.acme.eab`]: 'eab' })
   t.match(why('a'), `label ${HTTP}.acme.trust: config not found: root`)
   t.match(why('a'), `label ${HTTP}.acme.eab: secret not found: eab`)
   await done(createConfig(context(), { Name: 'root', Data: btoa('root') }))
@@ -353,7 +358,7 @@ t.test('the objects that the ACME settings name stay, and a missing one shows be
   await t.rejects(done(removeUnused(context(), 'config', 'root')), /in use by the cluster label \S+acme.trust/)
   await t.rejects(done(removeUnused(context(), 'secret', 'eab')), /in use by the cluster label \S+acme.eab/)
   await done(removeUnused(context(), 'secret', 'root'))
-  await set(ACME, 8)
+  await set(ACME)
   await done(removeUnused(context(), 'config', 'root'))
   await done(removeUnused(context(), 'secret', 'eab'))
 })

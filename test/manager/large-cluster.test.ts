@@ -7,9 +7,12 @@ import { formatTime } from '../../src/lib/time/clock.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { isBypassed, isSpared } from '../../src/manager/tasks/missing-node.ts'
 import { aTask, statusOf } from '../support/objects.ts'
+import { restMs, TIMES } from '../../src/api/times.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
 const IDS = Array.from({ length: SMALL_UP_TO + 1 }, (_, at) => `n${at}`)
+/** The heartbeat period begins after the pause that the leader has allowed. */
+const DOWN_MS = restMs(TIMES.paceMs.small) + 5_200
 const READY = { state: 'ready', message: '', address: '' } as const
 const RESUMING = { mayWait: true, holdings: { digests: [[OBJECTS, 1] as const], statuses: 0 } }
 
@@ -91,7 +94,7 @@ t.test('a quiet heartbeat gets no answer, and keeps the pause that the last answ
 t.test('half of the nodes may fall silent at once, and are down in the usual time', async (t) => {
   const { cluster, workers } = await started()
   for (const worker of workers.slice(0, 50)) worker.silence()
-  await cluster.clock.advance(5_200)
+  await cluster.clock.advance(DOWN_MS)
   t.same(states(cluster), { down: 50, ready: 51 })
 })
 
@@ -145,7 +148,7 @@ t.test('while workers arrive, only one with a changed task gets its assignments'
 t.test('a cluster of 100 nodes spares none', async (t) => {
   const cluster = await Dispatched.start(...IDS.slice(1).map((id) => node(id)))
   for (const worker of await sessions(cluster, IDS.slice(1))) worker.silence()
-  await cluster.clock.advance(5_200)
+  await cluster.clock.advance(DOWN_MS)
   t.same(states(cluster), { down: 100 })
 })
 

@@ -25,16 +25,13 @@ import { dataPlaneConfig } from '../../src/overlay/records/data-plane-config.ts'
 import { routedSubnets } from '../../src/overlay/report/host-facts.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 
-const OLD: DataPlaneReport = {
+const REPORT: DataPlaneReport = {
   port: 4789,
   mtu: 1500,
   encryptionKeys: ['k'],
   encryptionProblem: '',
   routes: ['172.20.1.0/24'],
   problems: [],
-}
-const NEW: DataPlaneReport = {
-  ...OLD,
   nodeSubnet: DEFAULT_NODE_RANGES.subnet,
   ipv6Prefix: DEFAULT_NODE_RANGES.ipv6Prefix,
 }
@@ -95,32 +92,31 @@ t.test('the data plane divides the node subnet', async (t) => {
   t.has(dataPlaneConfig({ dataPathPort: 4789, ranges, egressSubnet: '100.96.0.0/16' }), { egressGateway: '100.96.0.1' })
 })
 
-t.test('a cluster moves only to a free subnet, and only when all nodes can', async (t) => {
+t.test('a cluster moves only to a free subnet', async (t) => {
   const move =
-    (to: string, report = NEW) =>
+    (to: string, report = REPORT) =>
     () =>
       requireMovableRanges(storeWith({}, report), { Labels: subnet(to) })
   t.doesNotThrow(move('10.238.0.0/15'))
   t.throws(move('100.64.0.0/16'), { code: 'INVALID_ARGUMENT', message: /overlaps with network ingress$/ })
   t.throws(move('172.20.0.0/16'), { message: /overlaps with the route 172\.20\.1\.0\/24 of node / })
-  t.throws(move('10.238.0.0/15', OLD), { message: /upgrade swarmd on node \S+ first$/ })
   t.doesNotThrow(
-    move('100.96.0.0/15', { ...OLD, routes: ['100.64.0.0/10'] }),
+    move('100.96.0.0/15', { ...REPORT, routes: ['100.64.0.0/10'] }),
     'an overlap does not block other changes',
   )
 })
 
 t.test('networks avoid the node subnet', async (t) => {
-  const store = storeWith(subnet('10.0.0.0/16'), NEW)
+  const store = storeWith(subnet('10.0.0.0/16'), REPORT)
   t.match(allocateNetwork(store, 'x', {}), { allocated: { subnets: [{ subnet: '10.1.0.0/24' }] } })
   t.match(allocateNetwork(store, 'x', { IPAMOptions: { Configs: [{ Subnet: '10.0.4.0/24' }] } }), {
     code: 'SUBNET_OVERLAP',
   })
-  t.same(withDataPath(store, aNode('n2'), NEW).dataPath?.encryptionKeys, ['k'])
+  t.same(withDataPath(store, aNode('n2'), REPORT).dataPath?.encryptionKeys, ['k'])
 })
 
 t.test('a tailnet is one problem for each range, however many peers it has', async (t) => {
-  const problems = overlapProblems(storeWith({}, NEW), ['100.70.0.1/32', '100.97.0.9/32', '100.64.0.0/10'])
+  const problems = overlapProblems(storeWith({}, REPORT), ['100.70.0.1/32', '100.97.0.9/32', '100.64.0.0/10'])
   t.same(
     problems.map(({ subject }) => subject),
     ['ingress0', ''],
@@ -140,7 +136,7 @@ t.test('the reserved ranges avoid routes, except those for their whole space', a
   t.throws(() => withNodeRanges({ Labels: { [BACKEND_SUBNET_LABEL]: '240.0.0.0/8' } }, INTO_RESERVED), {
     message: /backend-subnet: 240\.0\.0\.0\/8 overlaps with the route 240\.1\.0\.0\/16 of this host$/,
   })
-  const problems = overlapProblems(storeWith({}, NEW), [...WHOLE_SPACES, ...INTO_RESERVED])
+  const problems = overlapProblems(storeWith({}, REPORT), [...WHOLE_SPACES, ...INTO_RESERVED])
   t.same(
     problems.map(({ message }) => /io\.swarmctl\.[\w-]+/.exec(message)?.[0]),
     [BACKEND_SUBNET_LABEL, LINK_SUBNET_LABEL, IPV6_PREFIX_LABEL],
@@ -168,19 +164,19 @@ t.test('a reserved range has one size and one space', async (t) => {
 })
 
 t.test('a reserved range can move, and networks stay out of the IPv6 prefix', async (t) => {
-  const before: DataPlaneReport = { ...OLD, routes: ['169.254.8.0/30'] }
+  const before: DataPlaneReport = { ...REPORT, routes: ['169.254.8.0/30'] }
   const move =
     (label: string, to: string, report = before) =>
     () =>
       requireMovableRanges(storeWith({}, report), { Labels: { [label]: to } })
   t.doesNotThrow(move(LINK_SUBNET_LABEL, '169.254.9.0/24'))
   t.doesNotThrow(move(BACKEND_SUBNET_LABEL, '250.0.0.0/8'))
-  t.doesNotThrow(move(IPV6_PREFIX_LABEL, 'fd12::/48', NEW))
+  t.doesNotThrow(move(IPV6_PREFIX_LABEL, 'fd12::/48', REPORT))
   t.throws(move(LINK_SUBNET_LABEL, '169.254.8.0/24'), { message: /the route 169\.254\.8\.0\/30 of node / })
-  const store = storeWith({ [IPV6_PREFIX_LABEL]: 'fd12::/48' }, NEW)
-  t.throws(move(IPV6_PREFIX_LABEL, formatCidr(uniqueLocalPool(store)!), NEW), { message: /the pool from which/ })
+  const store = storeWith({ [IPV6_PREFIX_LABEL]: 'fd12::/48' }, REPORT)
+  t.throws(move(IPV6_PREFIX_LABEL, formatCidr(uniqueLocalPool(store)!), REPORT), { message: /the pool from which/ })
   const allocate = (Subnet: string) => allocateNetwork(store, 'x', { IPAMOptions: { Configs: [{ Subnet }] } })
   t.match(allocate('fd12:0:0:1::/64'), { code: 'SUBNET_OVERLAP', message: /with fd12::\/48/ })
   t.match(allocate('240.0.0.0/24'), { kind: 'allocated' })
-  t.same(withDataPath(store, aNode('n2'), NEW).dataPath?.problems, [])
+  t.same(withDataPath(store, aNode('n2'), REPORT).dataPath?.problems, [])
 })

@@ -1,7 +1,7 @@
 // A real worker returns to the dispatcher after an election: it gets only what differs, and ends with all that it needs.
 
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
 import type { ManagerMessage } from '../../src/api/messages/dispatcher.ts'
@@ -74,7 +74,7 @@ async function world() {
   }
   const start = async () => {
     const agent = new Agent({
-      ...{ nodeId: 'n1', address: '192.0.2.1', dataPathAddress: '', featureLevel: LEVELS.publishAddresses },
+      ...{ nodeId: 'n1', address: '192.0.2.1', dataPathAddress: '', featureLevel: OWN_FEATURE_LEVEL },
       ...{ dialer: { dial }, executor: new SimulatedExecutor({ engine, clock }), storage, clock },
       ...{ random: new SeededRandom(1), log: silentLog, managers: [{ nodeId: '', address: 'm1:2377' }] },
       describe: (description) => description,

@@ -1,5 +1,6 @@
 // `swarmctl network check`: the probes of a node, and the table that a manager makes of their results.
 
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { createServer } from 'node:net'
 import t from 'tap'
 import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/networks/data-plane.ts'
@@ -152,7 +153,7 @@ store.apply(1, 0, [
     { kind: 'create', object: aCluster() },
     {
       kind: 'create',
-      object: aNode('n2', { manager: { raftId: 'n2-a', address: '10.77.0.2:2377', featureLevel: 2 } }),
+      object: aNode('n2', { manager: { raftId: 'n2-a', address: '10.77.0.2:2377', featureLevel: OWN_FEATURE_LEVEL } }),
     },
     { kind: 'create', object: aNode('n1') },
     { kind: 'create', object: aNode('n3', { status: { state: 'down', message: '', address: '' } }) },

@@ -25,6 +25,9 @@ import { aCluster, aNode } from '../../support/objects.ts'
 import { LeaderLoops } from './leader-loops.ts'
 import { SmallLeader } from './small-leader.ts'
 
+/** A node whose record has another address counts as a possible clone, so its session begins later. */
+export const HELLO_ADDRESS = '10.0.0.7'
+
 export class FakeWorker {
   /** with rows expanded into records, as a worker reads them */
   readonly heard: ManagerMessage[] = []
@@ -173,7 +176,7 @@ export class Dispatched extends SmallLeader implements Proposer {
   }
 
   hello(nodeId: string): Hello {
-    const addresses = { address: '10.0.0.7', dataPathAddress: '' }
+    const addresses = { address: HELLO_ADDRESS, dataPathAddress: '' }
     return {
       kind: 'hello',
       description: { Hostname: nodeId },

@@ -1,5 +1,6 @@
 // The agent with a real engine and disk: the effect of restarts of swarmd and of the engine on containers. The test controls its manager.
 
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -48,7 +49,7 @@ function startAgent() {
     managers: [address],
     address: '',
     dataPathAddress: '',
-    featureLevel: 1,
+    featureLevel: OWN_FEATURE_LEVEL,
     describe: (description) => description,
     onClusterChange: () => {},
   })
