@@ -71,11 +71,7 @@ class Pair {
             this.listed = paths && Buffer.from(paths).toString().split('\0').slice(0, -1).sort()
             meanwhile()
             // No file changes in the test of inexact copies, so the list is empty.
-            resolve(
-              this.isInexact
-                ? { paths: sinceMs > 0 ? Buffer.alloc(0) : undefined, untilMs }
-                : { paths, untilMs },
-            )
+            resolve(this.isInexact ? { paths: sinceMs > 0 ? Buffer.alloc(0) : undefined, untilMs } : { paths, untilMs })
             await sendTree(directory, join(this.#root, 'rsync.conf'), far, signal)
             far.end()
           },

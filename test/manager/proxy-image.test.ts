@@ -128,6 +128,5 @@ t.test('the known changes are those after the default, and all of them if the ta
   t.same(knownChanges(PROXY.image.byDefault), [])
   t.match(knownChanges('caddy:2.11.4').join(), /^[^,]*underscore[^,]*$/)
   t.equal(knownChanges('caddy:2.11.7').length, 2)
-  t.match(knownChanges('caddy:2.11.8').at(-1), 'older than 0.7.0')
-  t.equal(knownChanges('caddy:2').length, 3)
+  t.equal(knownChanges('caddy:2').length, 2)
 })

@@ -31,7 +31,7 @@ t.test(
     })
     t.match(m1.heardOf('applied'), [{ sequence: 1 }])
     t.match(agent.connectedTo, { nodeId: 'm1' })
-    await until(() => ['a', 'b'].every((id) => m1.statuses.get(id)?.listeningPorts), 'their ports')
+    await until(() => ['a', 'b'].every((id) => m1.statuses.get(id)?.listeningPorts?.length), 'their ports')
     const batches = m1.heardOf('status').length
     await clock.advance(30_000)
     t.equal(m1.heardOf('status').length, batches, 'nothing is reported again')
@@ -135,7 +135,8 @@ t.test('a state that is replaced at once is not reported, one that lasts is', as
   await until(() => m1.state('slow') === 'running', 'the slow one running')
   const statesOf = (taskId: string) =>
     m1.heardOf('status').flatMap(({ updates }) => updates.filter((update) => update.taskId === taskId))
-  const told = (taskId: string) => statesOf(taskId).flatMap(({ status }) => (status.listeningPorts ? [] : status.state))
+  // A running task is reported again when its ports are known.
+  const told = (taskId: string) => [...new Set(statesOf(taskId).map(({ status }) => status.state))]
   t.same(told('fast'), ['running'])
   t.same(told('waiting'), ['ready'])
   t.same(told('slow'), ['preparing', 'running'])
