@@ -274,10 +274,10 @@ soakTest(`random changes of contents, sizes, names and attributes, seed ${SEED}`
   for (let round = 1; round <= Number(ROUNDS); round++) {
     change()
     if (random.below(4) > 0)
-      await pair.live({ afterScan: change, beforeRsync: change, isReceiverOld: random.below(6) === 0 })
+      await pair.live({ afterScan: change, beforeRsync: change, usesOnlyRsync: random.below(6) === 0 })
     change()
     const moment = describeTree(pair.volume)
-    await pair.finish({ afterRead: change, isReceiverOld: random.below(6) === 0 })
+    await pair.finish({ afterRead: change, usesOnlyRsync: random.below(6) === 0 })
     t.strictSame(describeTree(pair.copy), moment, `round ${round}`)
   }
 })

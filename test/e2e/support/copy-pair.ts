@@ -29,8 +29,8 @@ export interface PassOptions {
   readonly afterRead?: () => void
   /** may change the bytes that are sent after the pause, or throw to break the connection */
   readonly onLateBytes?: (chunk: Buffer) => void
-  /** the receiver does not know blocks */
-  readonly isReceiverOld?: boolean
+  /** no file counts as large, so rsync sends all */
+  readonly usesOnlyRsync?: boolean
   readonly spoolFolder?: string
 }
 
@@ -112,9 +112,10 @@ export class CopyPair {
       new Promise((resolve) => {
         const pass = { directory, sinceMs, untilMs, reads: isLive ? 'live' : 'still' } as const
         scope.spawn('send', (signal) =>
-          this.#finder.during(pass, signal, async ({ paths, largeFiles }) => {
+          this.#finder.during(pass, signal, async ({ paths, largeFiles: found }) => {
+            const largeFiles = options.usesOnlyRsync ? [] : found
             options.afterScan?.()
-            const offer = largeFiles.length > 0 && !options.isReceiverOld && { blocksFormat: BLOCKS_FORMAT }
+            const offer = largeFiles.length > 0 && { blocksFormat: BLOCKS_FORMAT }
             resolve({ paths, untilMs, seesRenames: true, ...offer })
             await sendFiles({ ...parts, largeFiles }, sender, signal)
             sender.end()
