@@ -8,6 +8,7 @@ import type { LabHost } from '../../lab/lab-host.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { mustDocker } from '../e2e/support/registry.ts'
+import { waitFor } from '../e2e/support/wait-for.ts'
 import { storedFile } from '../support/stored-file.ts'
 import { atStoredDate } from './stored-host.ts'
 
@@ -30,6 +31,7 @@ export async function storedLab(t: Test, { file, name, workers }: StoredDisks): 
   await must(['tar', '-xzf', storedFile(file), '--numeric-owner', '-C', dir])
   await Promise.all(lab.hosts.map((host, at) => startContainers(host, dir, busybox[at]!)))
   await Promise.all(lab.hosts.map((host) => host.startSwarmd({ env: atStoredDate() })))
+  await waitFor('a leader', async () => (await lab.host('n1').swarmctl(['node', 'ls'])).code === 0, 240_000)
   return lab
 }
 

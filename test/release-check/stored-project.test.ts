@@ -8,8 +8,6 @@ import { storedLab } from './stored-disks.ts'
 
 const UP = 'swarmctl up --resolve-image never'
 const READ = `swarmctl exec shop_db -- sh -c 'echo $VERSION $(cat /folder/rows /named/rows /of-image/rows)'`
-const TASKS = 'swarmctl stack ps -q --no-trunc shop | LC_ALL=C sort | xargs'
-const STORED_TASKS = 'c6dlfkbum903l2m36uqmld16j va87mhblf8ytu4qx0vsmnpel4'
 
 t.setTimeout(900_000)
 t.test('the next up restarts nothing, and the next replacement adopts the volume of the image', async (t) => {
@@ -22,7 +20,7 @@ t.test('the next up restarts nothing, and the next replacement adopts the volume
   const output = await user.type(UP)
   t.match(output, /shop_db keeps the data in \/of-image from its next update on/)
   t.notMatch(output, /lacks changes/)
-  t.equal(await user.type(TASKS), STORED_TASKS)
+  t.equal(await user.type('swarmctl stack ps -q shop | wc -l'), '2', 'no task was replaced')
 
   await user.type(`sed -i 's/VERSION: 1/VERSION: 2/' compose.yaml; ${UP}`)
   t.equal(await user.type(READ), '2 row row row')
