@@ -271,7 +271,15 @@ t.test('a task with rights on its host takes no exec, unless an exception covers
     t.match(await ask(ci, 'POST', path, { body: { Cmd: ['sh'] } }), { status: 403, message: /\(rule / }, path)
   }
   t.match((await ask(ci, 'POST', folder)).message, /swarmctl stack allow shop --folder \/srv\/shop$/)
-  const exceptions = { networks: [], hosts: [], ports: [], folders: ['/srv/shop'], secrets: [], configs: [], volumes: [] }
+  const exceptions = {
+    networks: [],
+    hosts: [],
+    ports: [],
+    folders: ['/srv/shop'],
+    secrets: [],
+    configs: [],
+    volumes: [],
+  }
   const object: Stack = { kind: 'stack', id: 'stack', meta: UNSTORED, name: 'shop', exceptions }
   const expectedVersion = leader.cluster.apply([{ kind: 'create', object }])
   const [id, unstarted] = [await newExec(ci, folder), await newExec(ci, folder)]

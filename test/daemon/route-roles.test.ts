@@ -292,7 +292,15 @@ function addSpares(): number {
         id: `${stack}6`,
         meta: UNSTORED,
         name: stack,
-        exceptions: { networks: [], hosts: [`${stack}.example.com`], ports: [], folders: [], secrets: [], configs: [], volumes: [] },
+        exceptions: {
+          networks: [],
+          hosts: [`${stack}.example.com`],
+          ports: [],
+          folders: [],
+          secrets: [],
+          configs: [],
+          volumes: [],
+        },
       } as const,
     ]
   })

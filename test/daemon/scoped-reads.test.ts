@@ -150,7 +150,14 @@ t.test('case 41: an update of hidden values alone is still an update, in progres
   const spec = specOf('shop', `new${ENVIRONMENT}`)
   change('service', 'idshopservice', { spec, specVersion: 0 })
   const { specVersion } = cluster.store.get('service', 'idshopservice')!
-  const updateProgress = { id: 'update', specVersion, failedTaskIds: [], failedSlots: [], totalSlots: 1, lastSlotDoneAt: '' }
+  const updateProgress = {
+    id: 'update',
+    specVersion,
+    failedTaskIds: [],
+    failedSlots: [],
+    totalSlots: 1,
+    lastSlotDoneAt: '',
+  }
   change('service', 'idshopservice', { updateStatus: { State: 'updating' }, updateProgress })
   const origin = { kind: 'update', predecessorId: 'idshoptask' } as const
   create({
@@ -243,7 +250,15 @@ t.test(
     t.same(leaksIn(changes.text, USERS.deployer), [])
     const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 8080 }] }
     change('service', 'idblogservice', { spec: { ...specOf('blog'), EndpointSpec } })
-    const exceptions = { networks: [], hosts: [], ports: ['8080/tcp'], folders: [], secrets: [], configs: [], volumes: [] }
+    const exceptions = {
+      networks: [],
+      hosts: [],
+      ports: ['8080/tcp'],
+      folders: [],
+      secrets: [],
+      configs: [],
+      volumes: [],
+    }
     create({ kind: 'stack', id: 'idshop', meta: cluster.store.cluster()!.meta, name: 'shop', exceptions })
     const clash = await plan({ ...bare, EndpointSpec })
     t.match(clash.message, "port '8080' is already in use by service '<hidden>' (<hidden>)")

@@ -61,7 +61,11 @@ for (const [name, old, changes] of CASES)
     const store = new Store()
     const check = (loaded: Store, from: string): void => {
       const current = loaded.get(object.kind, object.id)!
-      const stored = { ...object, meta: current.meta, ...(current.kind === 'service' && { specVersion: current.specVersion }) }
+      const stored = {
+        ...object,
+        meta: current.meta,
+        ...(current.kind === 'service' && { specVersion: current.specVersion }),
+      }
       t.same([current, loaded.stateHash()], [{ ...stored, ...changes }, hashOf(stored)], from)
     }
     store.apply(1, 0, [[{ kind: 'create', object }]])

@@ -17,7 +17,11 @@ t.setTimeout(3_600_000)
 const hosts = await storedLab(t, { file: '57b85b2-volumes-disks.tgz', name: 'e2ekeptvol', workers: 2 })
 const [n1, n2, n3] = hosts.hosts as [LabHost, LabHost, LabHost]
 const lab = new VolumeLab(await Cluster.form(hosts))
-const [busy, quiet, moved] = [new RowsService(lab, 'busy'), new RowsService(lab, 'quiet'), new RowsService(lab, 'moved')]
+const [busy, quiet, moved] = [
+  new RowsService(lab, 'busy'),
+  new RowsService(lab, 'quiet'),
+  new RowsService(lab, 'moved'),
+]
 const kept = await lab.volume(/^moved\.moved-/)
 const passphrase = join(n1.paths.dir, 'passphrase')
 writeFileSync(passphrase, 'kept')
