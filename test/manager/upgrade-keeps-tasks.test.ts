@@ -2,6 +2,7 @@
 // describes them.
 
 import t from 'tap'
+import { externalHost } from '../../src/api/services/external-host.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
@@ -27,10 +28,11 @@ for (const sample of firstOrRest(SAMPLES))
     t.teardown(() => cluster.stop())
     await clock.advance(parseTime(backup.manifest.createdAt) - clock.wallMs())
     cluster.log.restore(backup)
-    const services = store.list('service').filter(({ id, jobStatus }) => !jobStatus && cluster.running(id).length > 0)
+    const services = store.list('service').filter(({ jobStatus }) => !jobStatus)
     const running = (): readonly string[] => services.flatMap(({ id }) => cluster.running(id).map((task) => task.id))
     const before = running()
-    t.ok(services.length >= 2)
+    const withTasks = services.filter(({ stopped, spec }) => !stopped && !externalHost(spec))
+    t.ok(before.length >= withTasks.length && withTasks.length > 0)
 
     cluster.elect()
     await clock.advance(10_000)
