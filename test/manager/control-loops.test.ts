@@ -873,15 +873,15 @@ t.test('a deployment with elections at random moments reaches the same state', a
 })
 
 quickTest('the feature level rises to that of the oldest manager and never falls', async (t) => {
-  const cluster = await SmallCluster.start({ nodes: 3, cluster: { featureLevel: 2 } })
+  const cluster = await SmallCluster.start({ nodes: 3, cluster: { featureLevel: 17 } })
   const upgrade = async (id: string, featureLevel: number) => {
     await cluster.changeNode(id, () => ({ manager: { raftId: `${id}-1`, address: `${id}:2377`, featureLevel } }))
     await cluster.clock.advance(1_000)
     return cluster.store.cluster()?.featureLevel
   }
-  t.equal(await upgrade('n1', 2), 2)
-  t.equal(await upgrade('n2', 4), 2, 'n1 is older')
-  t.equal(await upgrade('n1', 3), 3)
-  t.equal(await upgrade('n1', 1), 3)
+  t.equal(await upgrade('n1', 17), 17)
+  t.equal(await upgrade('n2', 18), 17, 'n1 is older')
+  t.equal(await upgrade('n1', 18), 18)
+  t.equal(await upgrade('n1', 17), 18)
   await cluster.stop()
 })

@@ -99,7 +99,7 @@ t.test('the ingress network and the nodes’ own ranges avoid the first host’s
 })
 
 t.test('a node’s ranges count from its first message, and then follow its reports', async (t) => {
-  const cluster = await Dispatched.start(aNode('n1'))
+  const cluster = await Dispatched.start(nodeAt('n1', '203.0.113.5'))
   const next = (): string | undefined => nextSubnet(storeWith(NEW, ...cluster.store.list('node')))
   const worker = await cluster.dial('n1')
   const hello = { ...cluster.hello('n1'), address: '203.0.113.5' }
