@@ -9,7 +9,7 @@ import type { DataPlaneProblem } from '../api/networks/data-plane.ts'
 import { isOnlyManager, type ManagerAddress } from '../api/networks/manager-address.ts'
 import type { Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
-import { keptLogSettings, type TaskSocketKind } from '../api/settings/cluster-settings.ts'
+import type { TaskSocketKind } from '../api/settings/cluster-settings.ts'
 import type { NodeDescription } from '../api/spec.ts'
 import { Scope } from '../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../lib/errors.ts'
@@ -135,6 +135,8 @@ export class ClusterNode {
       ...options,
       identity: this.#identity,
       managers: () => this.managers.filter((manager) => manager.nodeId !== this.nodeId),
+      sessionLeaderId: () => this.#agent.connectedTo?.nodeId,
+      registered: this.registered,
       requestRenewal: () => this.#renewer.requestRenewal(),
       onBackupProblem: () => this.#agent.refreshDescription(),
     })
@@ -308,6 +310,11 @@ export class ClusterNode {
     return this.managerRole.damage
   }
 
+  /** While the leader is too old for this node: a text for users with the ways out. */
+  get oldLeader(): string | undefined {
+    return this.#agent.oldLeader
+  }
+
   /** Addresses of managers. The manager that this node is connected to comes first. */
   get managers(): readonly ManagerAddress[] {
     const first = this.#agent.connectedTo ?? this.#rejoin.target
@@ -322,8 +329,12 @@ export class ClusterNode {
   }
 
   nodeStatus(): NodeStatusJson {
+    const newerLeader = this.oldLeader && `a newer leader: ${this.oldLeader}`
     const WaitsFor =
-      this.managerWaitsFor ?? this.#storage.awaited ?? (this.#hasEngineAnswered ? undefined : 'its Docker Engine')
+      newerLeader ??
+      this.managerWaitsFor ??
+      this.#storage.awaited ??
+      (this.#hasEngineAnswered ? undefined : 'its Docker Engine')
     return { ...this.#agent.nodeStatus(), ...(WaitsFor && { WaitsFor }) }
   }
 
@@ -489,11 +500,10 @@ export class ClusterNode {
    * Whether this node trusts exactly the cluster's current root certificates, and its own certificate comes from the
    * root that the cluster uses now.
    */
-  #hasTrust({ rootDigest: digest, trust }: ClusterMessage): boolean {
-    const own = this.#identity.value.rootsPem.map(rootDigest)
-    // Managers of older versions send only the digest of one root.
-    if (!trust) return digest === '' || own.includes(digest)
+  #hasTrust({ trust }: ClusterMessage): boolean {
+    if (!trust) return true
     const { issuer, roots } = trust
+    const own = this.#identity.value.rootsPem.map(rootDigest)
     return rootDigest(this.#identity.parsed.issuerPem) === issuer && own.join() === roots.join()
   }
 
@@ -505,7 +515,7 @@ export class ClusterNode {
 
   #onCluster(message: ClusterMessage): void {
     this.#onRegistered()
-    const { role, taskSocket = 'swarmd', cleanUp, keptImages } = message
+    const { role, taskSocket, cleanUp, keptImages } = message
     this.#noted = this.#options.membershipFile
       .noteManagers(message.managers)
       .catch((error: unknown) => this.#options.log.warn({ reason: errorMessage(error) }, 'could not save the managers'))
@@ -513,8 +523,8 @@ export class ClusterNode {
     this.#taskSocket = taskSocket
     this.#keptImages = keptImages
     this.#recoveredImages = message.recoveredImages ?? []
-    this.#logs.set(message.keptLogs ?? keptLogSettings(undefined))
-    this.#cleanUp.set(cleanUp, keptImages && withVariantNames(keptImages))
+    this.#logs.set(message.keptLogs)
+    this.#cleanUp.set(cleanUp, withVariantNames(keptImages))
     if (role === this.managerRole.role && this.#hasTrust(message)) return
     this.#options.log.info({ role }, 'the role of this node or the root CA has changed: renewing the certificate')
     this.#renewer.requestRenewal()

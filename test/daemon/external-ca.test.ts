@@ -16,6 +16,7 @@ import { CertificateAuthority } from '../../src/manager/ca/certificate-authority
 import { createCluster, createFirstNode } from '../../src/manager/ca/create-cluster.ts'
 import { CfsslSigner } from '../../src/manager/ca/external-ca.ts'
 import { rotatedCluster } from '../../src/manager/ca/root-rotation.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { CfsslServer } from '../support/cfssl-server.ts'
 
@@ -29,13 +30,13 @@ function aManager(t: { teardown: (end: () => void) => void }) {
   const server = new CfsslServer()
   t.teardown(() => server.stop())
   const store = new Store()
-  const cluster = createCluster({ wallMs, random, featureLevel: 3 })
+  const cluster = createCluster({ wallMs, random, featureLevel: OWN_FEATURE_LEVEL })
   const keyPem = createKey()
   const { node, certPem } = createFirstNode({
     cluster,
     requestPem: createRequest({ keyPem, subject: { commonName: 'x' } }),
     availability: 'active',
-    manager: { raftId: 'r1', address: '10.0.0.1:2377', featureLevel: 3 },
+    manager: { raftId: 'r1', address: '10.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL },
     address: '10.0.0.1',
     wallMs,
     random,

@@ -15,6 +15,7 @@ import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { PeerClient } from '../../src/lib/net/tls-request.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { StoreView } from '../../src/manager/store/types.ts'
 import { newVolume, updated } from '../../src/manager/volumes/claims/binding.ts'
 import { ownData } from '../../src/worker/tasks/own-data.ts'
@@ -190,7 +191,9 @@ t.test('without an answer, a worker judges by its tasks and its engine', async (
 })
 
 t.test('a manager’s refusal names its data, unless the cluster would end with it', async (t) => {
-  const api = await withData(t, { manager: { raftId: '2', address: '127.0.0.2:2377', featureLevel: 1 } })
+  const api = await withData(t, {
+    manager: { raftId: '2', address: '127.0.0.2:2377', featureLevel: OWN_FEATURE_LEVEL },
+  })
   api.cluster.become({ nodeId: 'a' })
   t.match(await swarmctl(api, 'swarm leave'), /as a manager[\s\S]*volume data[\s\S]*`swarmctl node demote a`/)
   const last = await withData(t)
@@ -220,15 +223,15 @@ t.test('a drain returns at once, or with --detach=false when the volumes have mo
   t.equal((await ask(api.socket, 'GET', '/swarmd/nodes/nobody/drain')).status, 404)
 })
 
-t.test('any manager with a leader answers a worker, even beside older ones', async (t) => {
+t.test('any manager with a leader answers a worker', async (t) => {
   const { cluster } = await withData(t)
   const authority = new TestAuthority()
   const clock = new SystemClock()
-  const manager = async (currentView?: () => Promise<StoreView>, isLeader = false): Promise<ManagerAddress> => {
+  const manager = async (currentView: () => Promise<StoreView>, isLeader = false): Promise<ManagerAddress> => {
     const credentials = authority.credentials({ role: 'manager' })
     const port = new ControlPort({ credentials, authorize: () => undefined, clock, log: silentLog })
     const transfers = () => (isLeader ? { transferOf: () => ({ Bytes: 7, Percent: 1, ElapsedMs: 1 }) } : undefined)
-    if (currentView) serveRetirement(port, { currentView, transfers }, clock)
+    serveRetirement(port, { currentView, transfers }, clock)
     t.teardown(() => port.close())
     const bound = await port.listen({ host: '127.0.0.1', port: 0 })
     return { nodeId: credentials.nodeId, address: `127.0.0.1:${bound.port}` }
@@ -240,18 +243,16 @@ t.test('any manager with a leader answers a worker, even beside older ones', asy
     return client
   }
   const askAs = (nodeId: string, ...managers: ManagerAddress[]) => askRetirement(clientOf(nodeId), managers)
-  const old = await manager()
   const leaderless = await manager(() => Promise.reject(new Error('no leader')))
   const current = await manager(async () => cluster.store)
   const holder = authority.credentials({ role: 'worker' }).nodeId
   cluster.apply([{ kind: 'create', object: aNode(holder) }])
   cluster.apply([updated(cluster.store.get('volume', 'v')!, { nodeId: holder })])
-  t.match(await askAs(holder, old, leaderless, current), [{ Subject: 'volume data', Passes: false }])
+  t.match(await askAs(holder, leaderless, current), [{ Subject: 'volume data', Passes: false }])
   t.same(await askAs(NODE_ID, current), [])
   const leader = await manager(async () => cluster.store, true)
   t.match(await askRetirement(clientOf(holder), [current, leader], 'leader'), [{ Transfer: { Bytes: 7 } }])
   await t.rejects(askRetirement(clientOf(holder), [current], 'leader'), { code: 'NO_MANAGER' })
-  await t.rejects(askAs(holder, old), { code: 'NO_MANAGER', message: /too old/ })
   await t.rejects(askAs(holder, leaderless), { code: 'NO_MANAGER', message: /no manager that has a leader/ })
 })
 

@@ -28,6 +28,7 @@ import { proxyService } from '../../src/manager/http/proxy-service.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
 import { ANN } from '../support/htpasswd.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 import { LeaderLoops } from './support/leader-loops.ts'
 
@@ -56,9 +57,9 @@ async function start(t: Test, order?: AcmeClient['order']) {
     loops.elect()
     await clock.advance(300)
   }
-  const set = (Labels: Labels, featureLevel = 5) => {
+  const set = (Labels: Labels) => {
     const cluster = store.cluster()!
-    const object = { ...cluster, featureLevel, spec: { ...cluster.spec, Labels } }
+    const object = { ...cluster, spec: { ...cluster.spec, Labels } }
     return done(world.propose([{ kind: 'update', object, expectedVersion: cluster.meta.version }]))
   }
   const request = (Name: string, Labels: Labels, more: object = {}) =>
@@ -145,10 +146,8 @@ t.test('a clash is refused with the other service, and one between two requests 
   t.equal(listRoutes(store, 0).filter(({ Problems }) => /has the same route/.test(Problems.join())).length, 1)
 })
 
-t.test('below feature level 5 there are no routes', async (t) => {
+t.test("Traefik's labels become routes when the setting is turned on", async (t) => {
   const { create, set, store } = await start(t)
-  await set({ [`${HTTP}.traefik-labels`]: 'on' }, 4)
-  await t.rejects(create('a', { [HTTP]: 'a.test' }), /needs feature level 5/)
   await create('a', { 'traefik.http.routers.a.rule': 'Host(`a.test`)', 'traefik.http.routers.a.tls': 'true' })
   t.same([store.count('service'), store.count('certificate')], [1, 0])
   await set({ [`${HTTP}.traefik-labels`]: 'on' })
@@ -171,15 +170,19 @@ t.test('the proxy waits for its ports and follows the settings', async (t) => {
   t.equal(proxyService(store), undefined, 'a name does not make a service the proxy')
 })
 
-t.test('a new proxy gets the default that every leader keeps, and an upgrade replaces no proxy', async (t) => {
-  const { create, set, store } = await start(t)
+t.test('a new proxy gets the default, and an upgrade replaces no proxy', async (t) => {
+  const { world, done, create, set, store } = await start(t)
   const image = () => proxyService(store)?.spec.TaskTemplate?.ContainerSpec?.Image
   await create('a', { [HTTP]: 'a.test' })
+  t.equal(image(), 'caddy:2.11.3')
+  const stored = proxyService(store)!
+  const template = stored.spec.TaskTemplate
+  const TaskTemplate = { ...template, ContainerSpec: { ...template?.ContainerSpec, Image: 'caddy:2.11.2' } }
+  await done(world.propose([updateTo({ ...stored, spec: { ...stored.spec, TaskTemplate } })]))
+  await set({})
   t.equal(image(), 'caddy:2.11.2')
-  await set({}, 14)
-  t.equal(image(), 'caddy:2.11.2')
-  await set({ [HTTP]: 'off' }, 14)
-  await set({}, 14)
+  await set({ [HTTP]: 'off' })
+  await set({})
   t.equal(image(), 'caddy:2.11.3')
   await set({ [`${HTTP}.image`]: 'caddy:2.11' })
   await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
@@ -191,7 +194,7 @@ t.test('a new proxy gets the default that every leader keeps, and an upgrade rep
 
 t.test('keys reach only nodes with a proxy, and a change carries only its host', async (t) => {
   const { world, create, set } = await start(t)
-  const [proxy, other, old] = [await world.session('n1', 5), await world.session('n2', 5), await world.session('n3', 4)]
+  const [proxy, other] = [await world.session('n1'), await world.session('n2')]
   await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
   await create('a', { [HTTP]: 'a.test' })
   await create('b', { [HTTP]: 'b.test' })
@@ -202,15 +205,13 @@ t.test('keys reach only nodes with a proxy, and a change carries only its host',
   )
   t.equal(JSON.stringify(proxy.heard).match(/BEGIN PRIVATE KEY/g)?.length, 2, 'neither the root nor the account')
   t.comment(`a new route takes ${encode(proxy.heardOf('sites').at(-1)).length} bytes`)
-  t.notMatch(JSON.stringify([other.heard, old.heard]), 'PRIVATE KEY')
+  t.notMatch(JSON.stringify(other.heard), 'PRIVATE KEY')
 })
 
-t.test('a server of its own needs feature level 8, and makes the proxies answer challenges', async (t) => {
-  const { world, create, set, secret, done, context } = await start(t)
-  const proxy = await world.session('n1', 5)
+t.test('a server of its own makes the proxies answer challenges', async (t) => {
+  const { world, create, secret, done, context } = await start(t)
+  const proxy = await world.session('n1')
   const own = { [HTTP]: 'a.test', [`${HTTP}.acme`]: 'https://acme.test/dir' }
-  await t.rejects(create('a', own), /needs feature level 8/)
-  await set({}, 8)
   await t.rejects(create('a', { ...own, [`${HTTP}.acme`]: 'http://acme.test' }), /invalid server/)
   await t.rejects(create('a', { [HTTP]: 'a.test', [`${HTTP}.acme.eab`]: 'eab' }), /must name the server/)
   await t.rejects(create('a', { ...own, [`${HTTP}.acme.eab`]: 'eab' }), /secret not found: eab/)
@@ -233,16 +234,16 @@ t.test('route renew makes the cluster sign anew, and refuses what it cannot rene
   await t.rejects(renewCertificate(context(), 'a.test'), /nothing would answer the challenge/)
 })
 
-t.test('behind a front, an older worker closes the routes that allow addresses', async (t) => {
+t.test('behind a front, a proxy gets the trusted addresses', async (t) => {
   const { world, create, set } = await start(t)
-  const workers = [await world.session('n1', 8), await world.session('n2', 7)]
-  const steps = () => workers.map((one) => one.heardOf('sites').at(-1)?.set[0]?.routes[0]?.steps[0]?.kind)
-  await set({}, 8)
+  const worker = await world.session('n1')
+  const step = () => worker.heardOf('sites').at(-1)?.set[0]?.routes[0]?.steps[0]?.kind
+  await set({})
   await create('a', { [HTTP]: 'a.test', [`${HTTP}.allow`]: '10.0.0.0/8' })
-  t.same(steps(), ['allow', 'allow'])
-  await set({ [`${HTTP}.trusted-proxies`]: '10.0.0.1' }, 8)
-  t.same(steps(), ['allow', 'unavailable'])
-  t.same(workers[0]?.heardOf('sites').at(-1)?.settings?.trustedProxies, ['10.0.0.1/32'])
+  t.equal(step(), 'allow')
+  await set({ [`${HTTP}.trusted-proxies`]: '10.0.0.1' })
+  t.equal(step(), 'allow')
+  t.same(worker.heardOf('sites').at(-1)?.settings.trustedProxies, ['10.0.0.1/32'])
   for (const [name, value] of [
     ['trusted-proxies', '10.0.0.1,0.0.0.0/0'],
     ['trusted-proxies', ''],
@@ -346,9 +347,9 @@ t.test('services that share a host learn whose certificate it has', async (t) =>
 
 t.test('the objects that the ACME settings name stay, and a missing one shows before an order', async (t) => {
   const { create, secret, set, done, context, why } = await start(t, async (request) => issued(request, Date.now()))
-  await set(ACME, 8)
+  await set(ACME)
   await create('a', { [HTTP]: 'a.test' })
-  await set({ ...ACME, [`${HTTP}.acme.trust`]: 'root', [`${HTTP}.acme.eab`]: 'eab' }, 8)
+  await set({ ...ACME, [`${HTTP}.acme.trust`]: 'root', [`${HTTP}.acme.eab`]: 'eab' })
   t.match(why('a'), `label ${HTTP}.acme.trust: config not found: root`)
   t.match(why('a'), `label ${HTTP}.acme.eab: secret not found: eab`)
   await done(createConfig(context(), { Name: 'root', Data: btoa('root') }))
@@ -357,7 +358,7 @@ t.test('the objects that the ACME settings name stay, and a missing one shows be
   await t.rejects(done(removeUnused(context(), 'config', 'root')), /in use by the cluster label \S+acme.trust/)
   await t.rejects(done(removeUnused(context(), 'secret', 'eab')), /in use by the cluster label \S+acme.eab/)
   await done(removeUnused(context(), 'secret', 'root'))
-  await set(ACME, 8)
+  await set(ACME)
   await done(removeUnused(context(), 'config', 'root'))
   await done(removeUnused(context(), 'secret', 'eab'))
 })

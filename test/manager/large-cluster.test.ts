@@ -7,9 +7,12 @@ import { formatTime } from '../../src/lib/time/clock.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { isBypassed, isSpared } from '../../src/manager/tasks/missing-node.ts'
 import { aTask, statusOf } from '../support/objects.ts'
+import { restMs, TIMES } from '../../src/api/times.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
 const IDS = Array.from({ length: SMALL_UP_TO + 1 }, (_, at) => `n${at}`)
+/** The heartbeat period begins after the pause that the leader has allowed. */
+const DOWN_MS = restMs(TIMES.paceMs.small) + 5_200
 const READY = { state: 'ready', message: '', address: '' } as const
 const RESUMING = { mayWait: true, holdings: { digests: [[OBJECTS, 1] as const], statuses: 0 } }
 
@@ -20,7 +23,7 @@ async function started(): Promise<{ readonly cluster: Dispatched; readonly worke
 
 async function sessions(cluster: Dispatched, ids: readonly string[], hello = {}): Promise<readonly FakeWorker[]> {
   const workers: FakeWorker[] = []
-  for (const id of ids) workers.push(await cluster.session(id, 1, hello))
+  for (const id of ids) workers.push(await cluster.session(id, hello))
   return workers
 }
 
@@ -61,7 +64,7 @@ t.test(
       const kinds: string[] = []
       const connection = cluster.direct(nodeId, ({ kind }) => kinds.push(kind))
       connection.say({ ...cluster.hello(nodeId), ...RESUMING, mayWait })
-      connection.say({ kind: 'heartbeat', sequence: 1 })
+      connection.say({ kind: 'heartbeat', sequence: 1, wallMs: cluster.clock.wallMs() })
       cluster.dispatcher.requestStream(nodeId, 'stream', { kind: 'tunnel' }, { nodeId: 'm', address: 'm:2377' })
       await cluster.clock.advance(10)
       return kinds
@@ -76,10 +79,10 @@ t.test('a quiet heartbeat gets no answer, and keeps the pause that the last answ
   const worker = workers[0]!
   worker.silence()
   await cluster.clock.advance(100)
-  worker.say({ kind: 'heartbeat', sequence: 1_000, takesPace: true })
+  worker.say({ kind: 'heartbeat', sequence: 1_000, wallMs: cluster.clock.wallMs() })
   for (let sequence = 1_001; sequence <= 1_003; sequence++) {
     await cluster.clock.advance(2_000)
-    worker.say({ kind: 'heartbeat', sequence, takesPace: true, quiet: true })
+    worker.say({ kind: 'heartbeat', sequence, wallMs: cluster.clock.wallMs(), quiet: true })
   }
   await cluster.clock.advance(5_800)
   t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_000 })
@@ -91,7 +94,7 @@ t.test('a quiet heartbeat gets no answer, and keeps the pause that the last answ
 t.test('half of the nodes may fall silent at once, and are down in the usual time', async (t) => {
   const { cluster, workers } = await started()
   for (const worker of workers.slice(0, 50)) worker.silence()
-  await cluster.clock.advance(5_200)
+  await cluster.clock.advance(DOWN_MS)
   t.same(states(cluster), { down: 50, ready: 51 })
 })
 
@@ -145,14 +148,14 @@ t.test('while workers arrive, only one with a changed task gets its assignments'
 t.test('a cluster of 100 nodes spares none', async (t) => {
   const cluster = await Dispatched.start(...IDS.slice(1).map((id) => node(id)))
   for (const worker of await sessions(cluster, IDS.slice(1))) worker.silence()
-  await cluster.clock.advance(5_200)
+  await cluster.clock.advance(DOWN_MS)
   t.same(states(cluster), { down: 100 })
 })
 
 t.test('the first worker after an election gets the pace of the whole cluster', async (t) => {
   const cluster = await Dispatched.start(...Array.from({ length: 600 }, (_, at) => node(`n${at}`, { status: READY })))
   const worker = await cluster.session('n0')
-  worker.say({ kind: 'heartbeat', sequence: 1_000, takesPace: true })
+  worker.say({ kind: 'heartbeat', sequence: 1_000, wallMs: cluster.clock.wallMs() })
   await cluster.clock.advance(100)
   t.match(worker.heardOf('heartbeat-ack').at(-1), { sequence: 1_000, quietMs: 2_500 })
 })

@@ -13,7 +13,6 @@ import {
   nodeRangesOf,
 } from '../../src/api/networks/node-ranges.ts'
 import { ADDRESS_RANGES } from '../../src/api/settings/cluster.ts'
-import { levelFor } from '../../src/api/settings/needs.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { formatCidr } from '../../src/lib/ip/cidr.ts'
 import { ingressNetwork } from '../../src/manager/addresses/ingress-network.ts'
@@ -26,16 +25,13 @@ import { dataPlaneConfig } from '../../src/overlay/records/data-plane-config.ts'
 import { routedSubnets } from '../../src/overlay/report/host-facts.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 
-const OLD: DataPlaneReport = {
+const REPORT: DataPlaneReport = {
   port: 4789,
   mtu: 1500,
   encryptionKeys: ['k'],
   encryptionProblem: '',
   routes: ['172.20.1.0/24'],
   problems: [],
-}
-const NEW: DataPlaneReport = {
-  ...OLD,
   nodeSubnet: DEFAULT_NODE_RANGES.subnet,
   ipv6Prefix: DEFAULT_NODE_RANGES.ipv6Prefix,
 }
@@ -96,35 +92,31 @@ t.test('the data plane divides the node subnet', async (t) => {
   t.has(dataPlaneConfig({ dataPathPort: 4789, ranges, egressSubnet: '100.96.0.0/16' }), { egressGateway: '100.96.0.1' })
 })
 
-t.test('a cluster moves only to a free subnet, and only when all nodes can', async (t) => {
+t.test('a cluster moves only to a free subnet', async (t) => {
   const move =
-    (to: string, report = NEW) =>
+    (to: string, report = REPORT) =>
     () =>
       requireMovableRanges(storeWith({}, report), { Labels: subnet(to) })
   t.doesNotThrow(move('10.238.0.0/15'))
   t.throws(move('100.64.0.0/16'), { code: 'INVALID_ARGUMENT', message: /overlaps with network ingress$/ })
   t.throws(move('172.20.0.0/16'), { message: /overlaps with the route 172\.20\.1\.0\/24 of node / })
-  t.throws(move('10.238.0.0/15', OLD), { message: /upgrade swarmd on node \S+ first$/ })
   t.doesNotThrow(
-    move('100.96.0.0/15', { ...OLD, routes: ['100.64.0.0/10'] }),
+    move('100.96.0.0/15', { ...REPORT, routes: ['100.64.0.0/10'] }),
     'an overlap does not block other changes',
   )
 })
 
-t.test('networks avoid the node subnet, and an older node cannot encrypt in it', async (t) => {
-  const store = storeWith(subnet('10.0.0.0/16'), NEW)
+t.test('networks avoid the node subnet', async (t) => {
+  const store = storeWith(subnet('10.0.0.0/16'), REPORT)
   t.match(allocateNetwork(store, 'x', {}), { allocated: { subnets: [{ subnet: '10.1.0.0/24' }] } })
   t.match(allocateNetwork(store, 'x', { IPAMOptions: { Configs: [{ Subnet: '10.0.4.0/24' }] } }), {
     code: 'SUBNET_OVERLAP',
   })
-  const reported = (report: DataPlaneReport) => withDataPath(store, aNode('n2'), report).dataPath
-  t.same(reported(NEW)?.encryptionKeys, ['k'])
-  t.same(reported(OLD)?.encryptionKeys, [])
-  t.match(reported(OLD)?.encryptionProblem, NODE_SUBNET_LABEL)
+  t.same(withDataPath(store, aNode('n2'), REPORT).dataPath?.encryptionKeys, ['k'])
 })
 
 t.test('a tailnet is one problem for each range, however many peers it has', async (t) => {
-  const problems = overlapProblems(storeWith({}, NEW), ['100.70.0.1/32', '100.97.0.9/32', '100.64.0.0/10'])
+  const problems = overlapProblems(storeWith({}, REPORT), ['100.70.0.1/32', '100.97.0.9/32', '100.64.0.0/10'])
   t.same(
     problems.map(({ subject }) => subject),
     ['ingress0', ''],
@@ -144,23 +136,21 @@ t.test('the reserved ranges avoid routes, except those for their whole space', a
   t.throws(() => withNodeRanges({ Labels: { [BACKEND_SUBNET_LABEL]: '240.0.0.0/8' } }, INTO_RESERVED), {
     message: /backend-subnet: 240\.0\.0\.0\/8 overlaps with the route 240\.1\.0\.0\/16 of this host$/,
   })
-  const problems = overlapProblems(storeWith({}, NEW), [...WHOLE_SPACES, ...INTO_RESERVED])
+  const problems = overlapProblems(storeWith({}, REPORT), [...WHOLE_SPACES, ...INTO_RESERVED])
   t.same(
     problems.map(({ message }) => /io\.swarmctl\.[\w-]+/.exec(message)?.[0]),
     [BACKEND_SUBNET_LABEL, LINK_SUBNET_LABEL, IPV6_PREFIX_LABEL],
   )
 })
 
-t.test('a reserved range has one size and one space, and needs level 8', async (t) => {
+t.test('a reserved range has one size and one space', async (t) => {
   const refused = {
     [LINK_SUBNET_LABEL]: ['169.254.9.0/25', '169.254.9.1/24', '169.254.169.0/24', '169.254.0.0/24', '10.0.0.0/24', ''],
     [BACKEND_SUBNET_LABEL]: ['255.0.0.0/8', '240.0.0.0/7', '241.0.0.0/16', '10.0.0.0/8', 'f000::/8'],
     [IPV6_PREFIX_LABEL]: ['fd12::/64', '2001:db8::/48', 'fc00::/48', 'fd12:0:0:1::/48', 'fd12::'],
   }
-  for (const [label, values] of Object.entries(refused)) {
+  for (const [label, values] of Object.entries(refused))
     for (const value of values) t.match(clusterSettingProblem({ [label]: value }), /must be a \/\d+ of /, value)
-    t.equal(levelFor('cluster', label, '')?.level, 8)
-  }
   const good = {
     [LINK_SUBNET_LABEL]: '169.254.9.0/24',
     [BACKEND_SUBNET_LABEL]: '254.0.0.0/8',
@@ -173,23 +163,20 @@ t.test('a reserved range has one size and one space, and needs level 8', async (
   })
 })
 
-t.test('only the IPv6 prefix waits for older nodes, and networks stay out of it', async (t) => {
-  const before: DataPlaneReport = { ...OLD, routes: ['169.254.8.0/30'] }
+t.test('a reserved range can move, and networks stay out of the IPv6 prefix', async (t) => {
+  const before: DataPlaneReport = { ...REPORT, routes: ['169.254.8.0/30'] }
   const move =
     (label: string, to: string, report = before) =>
     () =>
       requireMovableRanges(storeWith({}, report), { Labels: { [label]: to } })
   t.doesNotThrow(move(LINK_SUBNET_LABEL, '169.254.9.0/24'))
   t.doesNotThrow(move(BACKEND_SUBNET_LABEL, '250.0.0.0/8'))
-  t.doesNotThrow(move(IPV6_PREFIX_LABEL, 'fd12::/48', NEW))
+  t.doesNotThrow(move(IPV6_PREFIX_LABEL, 'fd12::/48', REPORT))
   t.throws(move(LINK_SUBNET_LABEL, '169.254.8.0/24'), { message: /the route 169\.254\.8\.0\/30 of node / })
-  t.throws(move(IPV6_PREFIX_LABEL, 'fd12::/48'), { message: /ipv6-prefix: upgrade swarmd on node/ })
-  const store = storeWith({ [IPV6_PREFIX_LABEL]: 'fd12::/48' }, NEW)
-  t.throws(move(IPV6_PREFIX_LABEL, formatCidr(uniqueLocalPool(store)!), NEW), { message: /the pool from which/ })
+  const store = storeWith({ [IPV6_PREFIX_LABEL]: 'fd12::/48' }, REPORT)
+  t.throws(move(IPV6_PREFIX_LABEL, formatCidr(uniqueLocalPool(store)!), REPORT), { message: /the pool from which/ })
   const allocate = (Subnet: string) => allocateNetwork(store, 'x', { IPAMOptions: { Configs: [{ Subnet }] } })
   t.match(allocate('fd12:0:0:1::/64'), { code: 'SUBNET_OVERLAP', message: /with fd12::\/48/ })
   t.match(allocate('240.0.0.0/24'), { kind: 'allocated' })
-  const codes = (report: DataPlaneReport) =>
-    withDataPath(store, aNode('n2'), report).dataPath?.problems.map(({ code }) => code)
-  t.same([codes(before), codes(NEW)], [['OLD_IPV6_PREFIX'], []])
+  t.same(withDataPath(store, aNode('n2'), REPORT).dataPath?.problems, [])
 })

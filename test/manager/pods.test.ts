@@ -18,7 +18,7 @@ const spec = (Labels: Labels, TaskTemplate: TaskSpec = {}, replicas = 1): Servic
 const on = (node: string): TaskSpec => ({ Placement: { Constraints: [`node.hostname==${node}`] } })
 
 async function start(t: { teardown(action: () => unknown): void }): Promise<SmallCluster> {
-  const cluster = await SmallCluster.start({ cluster: { featureLevel: 12, volumesStay: true } })
+  const cluster = await SmallCluster.start({ cluster: { volumesStay: true } })
   t.teardown(() => cluster.stop())
   return cluster
 }
@@ -71,14 +71,6 @@ t.test('a restarted owner goes to the data of its joiner', async (t) => {
   const home = await places(cluster, APP)
   await cluster.kill(cluster.running(VPN)[0]!)
   t.same([await places(cluster, VPN), cluster.tasks(VPN).length], [home, 2])
-})
-
-t.test('a pod avoids workers that are too old for its joiner', async (t) => {
-  const cluster = await start(t)
-  for (const id of ['n1', 'n2']) await cluster.changeNode(id, () => ({ olderLevel: 11 }))
-  await cluster.create(VPN, spec(IN_STACK))
-  await cluster.create(APP, spec(JOINS))
-  t.equal(await places(cluster, APP), 'n3')
 })
 
 t.test("a joiner reaches neither another stack's task nor, unasked, the host's network", async (t) => {

@@ -1,7 +1,6 @@
 // How the proposer shares entries among clients that write side by side, and what that costs a write in time.
 
 import t from 'tap'
-import { LEVELS } from '../../src/api/feature-levels.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { creationOf } from '../../src/manager/audit/audited-proposer.ts'
@@ -10,7 +9,7 @@ import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
-import { aCluster, aSecret } from '../support/objects.ts'
+import { aSecret } from '../support/objects.ts'
 
 interface Leader {
   readonly clock: VirtualClock
@@ -32,7 +31,6 @@ function leader(commitMs: number): Leader {
       entries.push(results.length)
       return results
     },
-    cluster: () => ({ ...aCluster(), featureLevel: LEVELS.rbac }),
     takeCheckpoint: () => undefined,
     clock,
   })

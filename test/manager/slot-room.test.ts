@@ -104,13 +104,6 @@ t.test('a task that is being replaced does not count for the spread', (t) => {
   t.end()
 })
 
-t.test('beside older managers, whose stores would refuse it, no room is shared', (t) => {
-  const b = new SchedulingBench(['n1'], 11)
-  b.run('old', 'db', cpus(3))
-  t.equal(b.add('next', 'db', { ...cpus(3), ...READY }), '')
-  t.end()
-})
-
 t.test('the store refuses a neighbour the room that only a successor still has', (t) => {
   for (const [need, code] of [
     [cpus(3), 'RESOURCES_CONFLICT'],
@@ -129,7 +122,7 @@ t.test('the store refuses a neighbour the room that only a successor still has',
 t.test('a slot keeps its room from the end of its task until its successor has a node', (t) => {
   for (const [name, need] of Object.entries(NEEDS)) {
     for (const desiredState of ['ready', 'running'] as const) {
-      const b = new SchedulingBench(['n1'], 11)
+      const b = new SchedulingBench(['n1'])
       b.run('old', 'db', need)
       b.add('neighbour', name === 'max replicas' ? 'db' : 'web', { ...need, slot: 2 })
       b.report('old', 'failed')

@@ -1,11 +1,11 @@
 // Explains why tasks wait for a node: which of the scheduler's filters refuse the current nodes, and which services hold the resources that
 // a task needs (reserved CPUs, memory, generic resources and host-mode ports).
 
-import { bytesText } from '../../api/nodes/disk-pressure.ts'
 import { occupiesNode } from '../../api/object-facts.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import type { WhyCandidateJson, WhyPlacementJson } from '../../api/observe/why.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { type ClusterMap, nodeInfoOf } from '../placement/cluster-map.ts'
@@ -16,9 +16,11 @@ import { hostPortsOf, NodeInfo, type Room } from '../placement/node-info.ts'
 import { removedWriterWait } from '../placement/removed-writers.ts'
 import { slotKey, slotRoom, startsAfterOthers } from '../placement/slot-room.ts'
 import { isScoped, storedObject, wholeView } from '../rbac/scoped-view.ts'
+import { refusedNodeWait } from '../scheduler/refused-node-wait.ts'
 import type { StoreView } from '../store/types.ts'
 import { awaitsNode, newest } from '../tasks/slots.ts'
 import { arrivingTasks } from '../volumes/moves/targets.ts'
+import { isDataTakenOver } from '../volumes/placement/taken-over.ts'
 import { filtersWithVolumes } from '../volumes/placement/volume-filter.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 
@@ -40,6 +42,7 @@ export function placementOf(
   const whole = wholeView(view)
   if (!task || waitsFor(whole, whole.get('service', task.serviceId), nowMs)) return undefined
   if (removedWriterWait(whole, [storedObject(view, task)])) return undefined
+  if (refusedNodeWait(whole, task, { isDataTakenOver })) return undefined
   for (const other of aheadOf(whole, task)) map.keepFor(other)
   const filters = filtersWithVolumes(whole, storedObject(view, task))
   const nodes = task.nodeId ? waiting.flatMap(({ nodeId }) => map.get(nodeId) ?? []) : [...map.nodes()]

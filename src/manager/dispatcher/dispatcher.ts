@@ -2,12 +2,10 @@
 // changed in the store. Other managers only tell workers where the leader is (redirect.ts).
 
 import { isDeepStrictEqual } from 'node:util'
-import { LEVELS } from '../../api/feature-levels.ts'
 import { SESSION_CLOSE, type StreamRequest, type WorkerMessage } from '../../api/messages/dispatcher.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
-import { sendsEncrypted } from '../../api/networks/cluster-encryption.ts'
 import type { ManagerAddress } from '../../api/networks/manager-address.ts'
-import type { Node, Task } from '../../api/objects.ts'
+import type { Node } from '../../api/objects.ts'
 import { runsNothing } from '../../api/observe/engine-outage.ts'
 import { restMs, TIMES, timesAt } from '../../api/times.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
@@ -36,6 +34,7 @@ import { NextImageDispatch } from './next-image-dispatch.ts'
 import { NodeWatch } from './node-watch.ts'
 import { type NodeChange, NodeWrites } from './node-writes.ts'
 import { SMALL_UP_TO } from './peer-directory.ts'
+import { RefusedNodes } from './refused-nodes.ts'
 import { ReturningWorkers } from './returning-workers.ts'
 import type { SecretDrivers } from './secret-request.ts'
 import { Session, type SessionStart } from './session.ts'
@@ -117,7 +116,17 @@ export class Dispatcher {
       heartbeatMs: () => this.heartbeatMs,
       write: (nodeId, change) => void this.#write(nodeId, change, () => {}),
     })
-    this.#handshakes = new Handshakes({ ...options, clones: this.#clones, departures: this.#departures })
+    const refused = new RefusedNodes({
+      ...options,
+      sessions: this.#sessions,
+      write: (nodeId, change) =>
+        void this.#write(nodeId, change, () => this.#liveness.again(nodeId, this.#clock.nowMs())),
+      onDown: (nodeId) => {
+        this.#liveness.forget(nodeId)
+        this.#dataPlane.gone(nodeId)
+      },
+    })
+    this.#handshakes = new Handshakes({ ...options, refused, clones: this.#clones, departures: this.#departures })
     this.#watch = new NodeWatch({
       ...options,
       sessions: this.#sessions,
@@ -311,20 +320,11 @@ export class Dispatcher {
       connection.close(SESSION_CLOSE.removed, 'the node is not part of the cluster')
       throw new CodedError('NODE_REMOVED', 'the node is not part of the cluster')
     }
-    if (hello.featureLevel < LEVELS.encryption && sendsEncrypted(this.#view.cluster()?.encryption)) {
-      const reason = 'the cluster encrypts all traffic, which this version of swarmd cannot do: upgrade it'
-      connection.close(SESSION_CLOSE.malformed, reason)
-      throw new CodedError('FEATURE_LEVEL', reason)
-    }
     const before = this.#sessions.get(nodeId)
     before?.close(SESSION_CLOSE.replaced, 'the node opened another session')
     const session = new Session({
       id: random.id(),
       nodeId,
-      featureLevel: hello.featureLevel,
-      awaitsWithdrawals: hello.awaitsWithdrawals === true,
-      takesRows: hello.takesRows === true,
-      resumes: hello.holdings !== undefined,
       // A closure would keep `hello` in memory for as long as the session lasts.
       onWithdrawn: this.#dataPlane.knows.bind(this.#dataPlane, nodeId),
       connection,
@@ -370,9 +370,9 @@ export class Dispatcher {
   #serve(session: Session, hello: Hello, remoteHost: string, isResumed: boolean): void {
     const { nodeId } = session
     this.#dataPlane.begins(session)
-    this.#sites.begins(session, hello.featureLevel)
+    this.#sites.begins(session)
     this.starts[session.sendComplete(hello.holdings)]++
-    this.#nextImages.begins(session, hello.featureLevel)
+    this.#nextImages.begins(session)
     const address = hello.address || remoteHost
     const now = formatTime(this.#clock.wallMs())
     const registered = ({ awaitedUntil: _returned, awaitedMs: _waited, ...node }: Node): Node => ({
@@ -396,7 +396,7 @@ export class Dispatcher {
     switch (message.kind) {
       case 'heartbeat':
         this.#beats(session, message, nowMs)
-        if (message.wallMs !== undefined) this.clocks.heard(nodeId, message.wallMs)
+        this.clocks.heard(nodeId, message.wallMs)
         break
       case 'leaving':
         scope.spawn('departure', () => this.#departures.leaves(session))
@@ -440,10 +440,10 @@ export class Dispatcher {
     }
   }
 
-  #beats(session: Session, { sequence, takesPace, quiet }: Heartbeat, nowMs: number): void {
+  #beats(session: Session, { sequence, quiet }: Heartbeat, nowMs: number): void {
     const isAnswered = !quiet || !session.pace?.quietMs
     if (isAnswered) {
-      session.pace = takesPace ? heartbeatPace(nowMs, this.heartbeatMs, this.#liveness.size, this.#isLarge) : undefined
+      session.pace = heartbeatPace(nowMs, this.heartbeatMs, this.#liveness.size, this.#isLarge)
       session.send({ kind: 'heartbeat-ack', sequence, ...session.pace })
     }
     const pauseMs = isAnswered ? session.pace?.nextMs : session.pace?.quietMs
@@ -470,9 +470,8 @@ export class Dispatcher {
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     this.#nextImages.observe(events)
-    const isDelayed = ({ nodeId, id }: Pick<Task, 'id' | 'nodeId'>): boolean => this.#dataPlane.holdsBack(nodeId, id)
     for (const event of events) {
-      for (const { nodeId, id } of changedAssignments(this.#view, event, isDelayed)) this.#tell(nodeId, id)
+      for (const { nodeId, id } of changedAssignments(this.#view, event)) this.#tell(nodeId, id)
       if (event.objectKind === 'task') this.#secrets.taskChanged(event.id)
       if (event.objectKind === 'node') clusterChanged = this.#nodeChanged(event) || clusterChanged
       if (event.objectKind === 'cluster') clusterChanged = concernsWorkers(event) || clusterChanged

@@ -42,6 +42,7 @@ export function beginUpdate(plan: ServicePlan, slots: readonly Slot[]): boolean 
       id,
       specVersion: service.specVersion,
       failedTaskIds: [],
+      failedSlots: [],
       totalSlots,
       lastSlotDoneAt: '',
     },
@@ -91,12 +92,12 @@ function showWait(plan: ServicePlan, progress: UpdateProgress, obstacle: Obstacl
   }
   const lacksNode = obstacle.kind === 'node'
   // Each slot gets the whole time to open its port.
-  const isSameWait = waitsFor === undefined || (waitsFor === obstacle.kind && waitsForSlot === obstacle.slot)
+  const isSameWait = waitsFor === obstacle.kind && waitsForSlot === obstacle.slot
   const since = isSameWait ? waitsSince : undefined
   const withinMs = limitOf(plan, obstacle)
   const isLate =
     since !== undefined && withinMs < Infinity && !plan.isBefore(endOfWatch(parseTime(since), withinMs, plan))
-  // The status message says "waits" only if a task has no node, and "holds" otherwise, because older clients give up when they read "waits".
+  // The status message says "waits" only if a task has no node, and "holds" otherwise, because clients of 0.9.0 give up when they read "waits".
   const message =
     lacksNode || obstacle.kind === 'replica' ? updateWaitText(what, obstacle.text) : `${what} holds: ${obstacle.text}`
   const until = obstacle.kind === 'port' ? formatTime((since ? parseTime(since) : nowMs) + withinMs) : undefined

@@ -4,12 +4,13 @@ import type { VNode } from 'preact'
 import type { OverviewNode } from '../../api/observe/overview.ts'
 import type { DiskJson, MachineJson, UsageJson, UsageValues } from '../../api/observe/usage.ts'
 import type { WhyJson } from '../../api/observe/why.ts'
+import { bytesText } from '../../lib/text/bytes-text.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'
 import { columnsOf } from '../model/board.ts'
 import { brokenPathsOf, nodeCondition } from '../model/conditions.ts'
 import { linkTo, OVERVIEW_LINK } from '../model/place.ts'
-import { bytesText, coresText } from '../model/texts.ts'
+import { coresText } from '../model/texts.ts'
 import { NodeAction, TaskTiles } from '../overview/node-board.tsx'
 import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
@@ -58,13 +59,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
       </Card>
       <Card title="Reservations">
         <WhenLoaded loaded={usage}>
-          {({ Rows: [used] }) =>
-            machine ? (
-              <Reservations node={node} machine={machine} used={used} />
-            ) : (
-              <p class="empty">The leader is too old to tell.</p>
-            )
-          }
+          {({ Rows: [used] }) => machine && <Reservations node={node} machine={machine} used={used} />}
         </WhenLoaded>
       </Card>
       {machine && (
@@ -131,7 +126,7 @@ interface DiskTableProps {
   readonly reason: string | undefined
 }
 
-function DiskTable({ disks, reason = 'its swarmd is too old' }: DiskTableProps): VNode {
+function DiskTable({ disks, reason = 'it reports no disks' }: DiskTableProps): VNode {
   if (disks.length === 0) return <p class="empty">The node does not tell: {reason}.</p>
   return (
     <Table label="disks" columns={['Folder', 'Used', 'Free']}>

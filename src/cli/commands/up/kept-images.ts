@@ -10,12 +10,12 @@ import { externalHost } from '../../../api/services/external-host.ts'
 import { pullPolicy } from '../../../api/services/service-labels.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { displayImage, parseReference, withDefaultTag, withDigest } from '../../../api/validation/image-reference.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
-import { displayImage, parseReference, withDefaultTag, withDigest } from '../../docker/reference.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { isLive, type StackReleases } from '../stack/release/stack-releases.ts'
 import type { DataPlan } from './data-plan.ts'
@@ -143,11 +143,11 @@ async function servedImage(
   return undefined
 }
 
-/** Reads the releases once, when they are first needed. A cluster that keeps none has an empty history. */
+/** Reads the releases once, when they are first needed. */
 export function historyOf(releases: StackReleases): ImageSite['history'] {
   let read: Promise<readonly ReleaseJson[]> | undefined
   const readAll = async (): Promise<readonly ReleaseJson[]> => {
-    const listed = (await releases.areKept()) ? await releases.list() : []
+    const listed = await releases.list()
     const found = await Promise.all(listed.toReversed().map(({ Number: number }) => releases.get(number)))
     return found.filter((release) => release !== undefined)
   }

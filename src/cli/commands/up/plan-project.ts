@@ -3,6 +3,7 @@
 import { isRunService } from '../../../api/projects/run-service.ts'
 import type { InfoJson, NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { displayImage, withDefaultTag } from '../../../api/validation/image-reference.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { firstVolumeName } from '../../../api/volumes/project-names.ts'
 import type { Context } from '../../command.ts'
@@ -11,7 +12,6 @@ import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { featureLevel } from '../../docker/feature-level.ts'
-import { displayImage, withDefaultTag } from '../../docker/reference.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf, Flags } from '../../line/flags.ts'
@@ -42,7 +42,7 @@ import { withOptionalServices } from './optional-services.ts'
 import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { withReadableRouteFiles } from './route-files.ts'
-import { keyOf, orphans, orphanWarnings, withDependencies, withScale } from './selection.ts'
+import { orphans, orphanWarnings, serviceKeyOf, withDependencies, withScale } from './selection.ts'
 import { unhealthyWarnings } from './unhealthy-containers.ts'
 import { volumeMounts } from './volume-origins.ts'
 
@@ -252,7 +252,7 @@ function selectedKeys(
 ): readonly string[] {
   if (services.length === 0) return [...model.services.keys()]
   if (isForEdits) return services.filter((key) => model.services.has(key))
-  const named = [...new Set(services.map((name) => keyOf(stack, model, name)))]
+  const named = [...new Set(services.map((name) => serviceKeyOf(stack, model, name)))]
   if (extent === 'services') return named
   return withDependencies(model, named).filter((key) => extent === 'both' || !named.includes(key))
 }
