@@ -1,6 +1,5 @@
 // The data plane records that nodes get: which, when, and how end points are withdrawn before their tasks stop.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../src/api/networks/data-plane.ts'
 import type { Network, Node, Service, Task } from '../../src/api/objects.ts'
@@ -14,6 +13,7 @@ import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { encodeAssignments, itemOf } from '../../src/manager/dispatcher/assignments-frame.ts'
 import { Attachments } from '../../src/manager/dispatcher/attachments.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import type { Change } from '../../src/manager/store/types.ts'
 import { DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import { aNetwork, aService, aTask, statusOf } from '../support/objects.ts'

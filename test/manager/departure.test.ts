@@ -1,13 +1,13 @@
 // A planned stop of swarmd, with the real worker, witness and dispatcher on virtual time: who gets new connections, and when the node
 // is down.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { TIMES } from '../../src/api/times.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import { SimulatedDataPlane } from '../sim/machine/simulated-data-plane.ts'

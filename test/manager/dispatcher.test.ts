@@ -1,15 +1,15 @@
 // The dispatcher as workers see it: the messages that they get, which of their reports count, and when they are down.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import { SESSION_CLOSE } from '../../src/api/messages/dispatcher.ts'
 import type { Task } from '../../src/api/objects.ts'
+import { restMs, TIMES } from '../../src/api/times.ts'
 import { CodedError, errorCode } from '../../src/lib/errors.ts'
 import { redirect } from '../../src/manager/dispatcher/redirect.ts'
 import type { SecretRequest } from '../../src/manager/dispatcher/secret-request.ts'
 import { Semaphore } from '../../src/manager/dispatcher/semaphore.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { aRelease, aSecret, aService, aTask, statusOf, UNSTORED } from '../support/objects.ts'
-import { restMs, TIMES } from '../../src/api/times.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
 const TIMESTAMP = '2026-01-01T00:00:01.000000000Z'

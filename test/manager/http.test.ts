@@ -27,8 +27,8 @@ import type { AcmeClient, OrderRequest } from '../../src/manager/http/acme-clien
 import { proxyService } from '../../src/manager/http/proxy-service.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
-import { ANN } from '../support/htpasswd.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { ANN } from '../support/htpasswd.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 import { LeaderLoops } from './support/leader-loops.ts'
 

@@ -3,11 +3,11 @@
 import t from 'tap'
 import { OBJECTS } from '../../src/api/messages/resumption.ts'
 import type { Node } from '../../src/api/objects.ts'
+import { restMs, TIMES } from '../../src/api/times.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { SMALL_UP_TO } from '../../src/manager/dispatcher/peer-directory.ts'
 import { isBypassed, isSpared } from '../../src/manager/tasks/missing-node.ts'
 import { aTask, statusOf } from '../support/objects.ts'
-import { restMs, TIMES } from '../../src/api/times.ts'
 import { Dispatched, type FakeWorker, node } from './support/dispatched.ts'
 
 const IDS = Array.from({ length: SMALL_UP_TO + 1 }, (_, at) => `n${at}`)

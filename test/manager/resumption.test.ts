@@ -1,6 +1,5 @@
 // A real worker returns to the dispatcher after an election: it gets only what differs, and ends with all that it needs.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import t from 'tap'
 import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import { LIMITS } from '../../src/api/limits.ts'
@@ -12,6 +11,7 @@ import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { parseWorkerMessage } from '../../src/manager/dispatcher/worker-message.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent } from '../../src/worker/agent.ts'
 import { AssignmentSet, type AssignmentsMessage } from '../../src/worker/assignments/assignment-set.ts'
 import { SimulatedEngine } from '../sim/machine/simulated-engine.ts'

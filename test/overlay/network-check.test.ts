@@ -1,6 +1,5 @@
 // `swarmctl network check`: the probes of a node, and the table that a manager makes of their results.
 
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { createServer } from 'node:net'
 import t from 'tap'
 import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/networks/data-plane.ts'
@@ -8,6 +7,7 @@ import { ADDRESS_GONE } from '../../src/api/networks/data-plane.ts'
 import type { ProbeResult } from '../../src/api/networks/network-check.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { type CheckedNode, checkResult, planCheck } from '../../src/manager/control/networks/network-check.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { tableProblems } from '../../src/overlay/kernel/connection-table.ts'
 import { planProbes } from '../../src/overlay/probe/probe-plan.ts'

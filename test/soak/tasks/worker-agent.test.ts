@@ -1,6 +1,5 @@
 // The agent with a real engine and disk: the effect of restarts of swarmd and of the engine on containers. The test controls its manager.
 
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,6 +11,7 @@ import type { ContainerSpec } from '../../../src/api/spec.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SeededRandom, SystemRandom } from '../../../src/lib/random.ts'
 import { SystemClock } from '../../../src/lib/time/clock.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Agent } from '../../../src/worker/agent.ts'
 import { DockerExecutor } from '../../../src/worker/docker/docker-executor.ts'
 import { TaskFiles } from '../../../src/worker/docker/task-files.ts'
