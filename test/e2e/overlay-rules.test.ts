@@ -219,8 +219,8 @@ quickTest('an overlay hides its addresses only from its own members', async (t) 
 })
 
 quickTest('a task sees the address of a client that only another overlay has', async (t) => {
-  // the gateway and a task of `back`
-  const addresses = ['10.0.2.1', '10.0.2.31', 'fd00:2::1', 'fd00:2::31']
+  // a free address and a task of `back`
+  const addresses = ['10.0.2.50', '10.0.2.31', 'fd00:2::50', 'fd00:2::31']
   lendToClient(t, addresses)
   for (const localAddress of addresses) {
     for (const node of nodes) {

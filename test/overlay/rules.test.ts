@@ -429,7 +429,11 @@ t.test('nested subnets are one range', async (t) => {
   ])
   t.same([...node.kernel.set('inet swarmctl subnets4').keys()].toSorted(), ['10.0.0.0/16', '10.1.0.0/16'])
   const host = [...node.kernel.set('host inet swarmctl subnets4').keys()].toSorted()
-  t.same(host, ['100.64.0.0/11', '100.96.0.0/16', '100.97.0.0/16'])
+  const bridges = '10.0.0.0 10.0.0.1 10.0.1.0 10.0.1.1 10.0.1.255 10.0.255.255 10.0.4.0 10.0.4.1 10.0.4.255'
+  t.same(host, [
+    ...`${bridges} 10.1.0.0 10.1.0.1 10.1.255.255`.split(' ').map((address) => `${address}/32`),
+    ...['100.64.0.0/11', '100.96.0.0/16', '100.97.0.0/16'],
+  ])
 })
 
 t.test('UDP flows to withdrawn end points and changed ports are deleted', async (t) => {

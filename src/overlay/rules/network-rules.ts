@@ -1,8 +1,17 @@
 // Creates the nftables set elements that depend on the cluster's networks. They allow forwarding within an overlay, and recognise clients
-// that have an address of a cluster network. The host masquerades those of the gateway network, and client-rules.ts decides on the others.
+// that have an address of a cluster network. The host masquerades those of the gateway network and of the overlays' bridges, and
+// client-rules.ts decides on the others.
 
 import type { OverlayNetwork } from '../../api/networks/data-plane.ts'
-import { type Cidr, containsCidr, formatCidr, parseCidr } from '../../lib/ip/cidr.ts'
+import {
+  addressCount,
+  type Cidr,
+  containsCidr,
+  formatCidr,
+  parseAddress,
+  parseCidr,
+  widthOf,
+} from '../../lib/ip/cidr.ts'
 import {
   bridgeMac,
   bridgeName,
@@ -29,7 +38,24 @@ export function networksFragment(config: DataPlaneConfig, networks: Iterable<Ove
     (text) => parseCidr(text) ?? [],
   )
   const gateway = [...subnets.flatMap(({ network, cidr }) => (cidr && network.ingress ? [cidr] : [])), ...fixed]
-  return elementFragment([...elements, ...subnetElements('dataPlane', overlays), ...subnetElements('host', gateway)])
+  const bridges = all.flatMap((network) => (network.ingress ? [] : network.subnets.flatMap(bridgeAddresses)))
+  return elementFragment([
+    ...elements,
+    ...subnetElements('dataPlane', overlays),
+    ...subnetElements('host', [...gateway, ...bridges]),
+  ])
+}
+
+/**
+ * The addresses that the kernel takes for its own on an overlay's bridge: the gateway, the subnet's first address, and IPv4's broadcast
+ * address. The entry node hides a client that has one of them; one with the broadcast address would otherwise get no refusals.
+ */
+function bridgeAddresses({ subnet, gateway }: OverlayNetwork['subnets'][number]): readonly Cidr[] {
+  const [cidr, own] = [parseCidr(subnet), parseAddress(gateway)]
+  if (!cidr || !own) return []
+  const { family, base } = cidr
+  const broadcast = family === 4 ? [base + addressCount(cidr) - 1n] : []
+  return [own.value, base, ...broadcast].map((value) => ({ family, base: value, prefix: widthOf(family) }))
 }
 
 /** Returns a set element for each subnet. nft refuses overlapping ranges, so subnets within another one are left out. */
