@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import t from 'tap'
 import { tarOf, tarStream } from '../../src/lib/encoding/write-tar.ts'
 
-const tar = (flags: string, input: Buffer): string => spawnSync('tar', [flags, '-'], { input }).stdout.toString()
+const tar = (flags: string, input: Uint8Array): string => spawnSync('tar', [flags, '-'], { input }).stdout.toString()
 
 t.test('a stream is the same archive as one in memory, also with empty files and long names', async (t) => {
   const files = [0, 1, 512, 100_000].map((size) => ({
@@ -28,13 +28,15 @@ t.test('a file of more than 8 GiB keeps its size, and is read only as far as the
   function* endless(): Iterable<Buffer> {
     for (pieces = 1; ; pieces++) yield Buffer.alloc(65_536)
   }
-  for await (const start of tarStream([{ name: 'layer', sizeBytes: 9e9, data: endless() }], 0)) {
-    t.match(tar('-tvf', start), /^-rw------- 0\/0 +9000000000 .* layer$/m)
-    break
+  const start: Uint8Array[] = []
+  for await (const chunk of tarStream([{ name: 'layer', sizeBytes: 9e9, data: endless() }], 0)) {
+    if (start.push(chunk) === 2) break
   }
+  t.match(tar('-tvf', Buffer.concat(start)), /^-rw------- 0\/0 +9000000000 .* layer$/m)
   t.equal(pieces, 1)
 })
 
 t.test('a file with another size than it says fails the archive', async (t) => {
   await t.rejects(buffer(tarStream([{ name: 'short', sizeBytes: 2, data: [Buffer.alloc(1)] }], 0)), /size mismatch/)
+  await t.rejects(buffer(tarStream([{ name: 'long', sizeBytes: 2, data: [Buffer.alloc(3)] }], 0)), /size mismatch/)
 })

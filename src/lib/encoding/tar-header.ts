@@ -31,6 +31,8 @@ export interface TarHeader {
   readonly mtime: number
 }
 
+export type WrittenHeader = TarHeader & { readonly type: Flagged }
+
 /** Keys have one character for each byte. */
 export type PaxRecords = ReadonlyMap<string, Buffer>
 
@@ -52,7 +54,7 @@ const USTAR = 'ustar\x0000'
 const TYPES = new Map(Object.entries(FLAGS).map(([type, flag]) => [flag.charCodeAt(0), type as Flagged]))
 
 /** One block. What does not fit into it stands in a pax entry before it. */
-export function encodeHeader(header: TarHeader & { readonly type: Flagged }): Buffer {
+export function encodeHeader(header: WrittenHeader): Buffer {
   const block = Buffer.allocUnsafe(BLOCK_BYTES).fill(0)
   const records: Buffer[] = []
   for (const [key, text, [offset, length]] of [

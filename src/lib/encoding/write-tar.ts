@@ -1,26 +1,30 @@
-// Writes a tar archive, in memory or as a stream. The files belong to root, and only their owner can read them.
+// Writes a tar archive, in memory or as a stream.
 
-import { type Headers, pack } from 'tar-stream'
+import { END_OF_ARCHIVE, encodeHeader, paddingAfter, type WrittenHeader } from './tar-header.ts'
 
-export interface TarFile {
+interface TarEntry {
   readonly name: string
+  /** By default, an entry is a file that belongs to root, and only its owner can read it. */
+  readonly attributes?: Partial<Omit<WrittenHeader, 'name' | 'size'>>
+}
+
+export interface TarFile extends TarEntry {
   readonly data: Uint8Array
 }
 
-export interface StreamedFile {
-  readonly name: string
+export interface StreamedFile extends TarEntry {
   readonly sizeBytes: number
   readonly data: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 }
 
-/** 8 GiB, the smallest size that a tar header's size field cannot hold. tar-stream would write a wrong, smaller size. */
-const LARGE_BYTES = 8 ** 11
-
+/** @param wallMs the time of entries that have none of their own */
 export function tarOf(files: readonly TarFile[], wallMs: number): Buffer {
-  const archive = pack()
-  for (const { name, data } of files) archive.entry(headerOf(name, data.length, wallMs), Buffer.from(data))
-  archive.finalize()
-  return archive.read() as Buffer
+  const pieces = files.flatMap((file) => [
+    headerOf(file, file.data.length, wallMs),
+    file.data,
+    paddingAfter(file.data.length),
+  ])
+  return Buffer.concat([...pieces, END_OF_ARCHIVE])
 }
 
 /**
@@ -30,29 +34,24 @@ export function tarOf(files: readonly TarFile[], wallMs: number): Buffer {
 export async function* tarStream(
   files: AsyncIterable<StreamedFile | TarFile> | Iterable<StreamedFile | TarFile>,
   wallMs: number,
-): AsyncIterable<Buffer> {
-  const archive = pack()
-  function* written(): Iterable<Buffer> {
-    for (let bytes = archive.read(); bytes !== null; bytes = archive.read()) yield bytes
-  }
+): AsyncIterable<Uint8Array> {
   for await (const file of files) {
-    const { name, sizeBytes, data } =
-      'sizeBytes' in file ? file : { ...file, sizeBytes: file.data.length, data: [file.data] }
-    let onEnd: (error?: Error | null) => void
-    const entry = archive.entry(headerOf(name, sizeBytes, wallMs), (error) => onEnd(error))
+    const { sizeBytes, data } = 'sizeBytes' in file ? file : { sizeBytes: file.data.length, data: [file.data] }
+    yield headerOf(file, sizeBytes, wallMs)
+    let leftBytes = sizeBytes
     for await (const chunk of data) {
-      entry.write(chunk)
-      yield* written()
+      leftBytes -= chunk.length
+      // A reader would take further bytes for the next header.
+      if (leftBytes < 0) break
+      yield chunk
     }
-    await new Promise<void>((resolve, reject) => {
-      onEnd = (error) => (error ? reject(error) : resolve())
-      entry.end()
-    })
+    if (leftBytes !== 0) throw new Error(`size mismatch: ${file.name} does not have ${sizeBytes} bytes`)
+    yield paddingAfter(sizeBytes)
   }
-  archive.finalize()
-  yield* written()
+  yield END_OF_ARCHIVE
 }
 
-function headerOf(name: string, size: number, wallMs: number): Headers {
-  return { name, size, mode: 0o600, mtime: new Date(wallMs), ...(size >= LARGE_BYTES && { pax: { size } }) }
+function headerOf({ name, attributes }: TarEntry, size: number, wallMs: number): Buffer {
+  const mtime = Math.floor(wallMs / 1000)
+  return encodeHeader({ type: 'file', linkname: '', mode: 0o600, uid: 0, gid: 0, mtime, ...attributes, name, size })
 }

@@ -3,7 +3,7 @@
 import { closeSync, constants, lstatSync, openSync, readFileSync, type Stats } from 'node:fs'
 import { dirname, posix } from 'node:path'
 import { LIMITS } from '../../../../api/limits.ts'
-import { END_OF_ARCHIVE, encodeHeader, paddingAfter } from '../../../../lib/encoding/tar-header.ts'
+import { tarOf } from '../../../../lib/encoding/write-tar.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { fsPath, readLink, realPath } from '../../../../lib/files/byte-names.ts'
 import { containerMode, slashed } from '../../../../lib/files/local-path.ts'
@@ -69,12 +69,12 @@ export function readBatch(copies: readonly Paths[], warn: (text: string) => void
 
 /** Packs the written paths into a tar archive, with names relative to the container's root. */
 export function archiveOf({ written }: SyncBatch, owner: Owner): Buffer {
-  const entries = written.flatMap(({ target, header, data = Buffer.alloc(0) }) => [
-    encodeHeader({ ...header, ...owner, name: target.slice(1), size: data.length }),
+  const files = written.map(({ target, header, data = Buffer.alloc(0) }) => ({
+    name: target.slice(1),
+    attributes: { ...header, ...owner },
     data,
-    paddingAfter(data.length),
-  ])
-  return Buffer.concat([...entries, END_OF_ARCHIVE])
+  }))
+  return tarOf(files, 0)
 }
 
 function statsOf(path: string): Stats | undefined {

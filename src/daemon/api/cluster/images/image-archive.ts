@@ -3,8 +3,9 @@
 // missing layers only if the archive also has an index.json.
 
 import { createHash } from 'node:crypto'
-import { PassThrough, type Readable } from 'node:stream'
-import { extract, pack } from 'tar-stream'
+import { PassThrough, pipeline, type Readable } from 'node:stream'
+import { tarFiles } from '../../../../lib/encoding/tar-files.ts'
+import { type StreamedFile, type TarFile, tarStream } from '../../../../lib/encoding/write-tar.ts'
 import { blobPath, type ImageContents, type ImageVariant } from './image-contents.ts'
 
 const OCI = 'application/vnd.oci.image'
@@ -84,30 +85,24 @@ export function indexFiles(
 }
 
 /** Streams `archive` with the files omitted and added that the plan names. If `archive` fails, the result fails with the same error. */
-export function rewriteArchive(archive: Readable, { paths, isBare, added }: Omit<ArchivePlan, 'layers'>): Readable {
-  const isOmitted = (path: string): boolean => paths.includes(path) !== isBare
-  const entries = extract()
-  const rest = pack()
-  // A stream of tar-stream forgets its error. The PassThrough remembers it, so that the caller need not listen for errors at all times.
-  const result = rest.pipe(new PassThrough()).on('error', () => {})
-  const fail = (error: Error): void => void result.destroy(error)
-  entries.on('entry', (header, body, next) => {
-    // Symbolic links are dropped: manifest.json names the real files, and a link to an omitted layer would make the load fail.
-    if (header.type === 'symlink' || isOmitted(header.name) || added.has(header.name)) {
-      body.on('end', next)
-      body.resume()
-      return
-    }
-    body.pipe(rest.entry(header, (error) => (error ? next(error) : next())))
-  })
-  entries.on('finish', () => {
-    for (const [name, text] of added) rest.entry({ name }, text)
-    rest.finalize()
-  })
-  entries.on('error', fail)
-  archive.on('error', fail)
-  rest.on('error', fail)
+export function rewriteArchive(archive: Readable, plan: Omit<ArchivePlan, 'layers'>): Readable {
+  // The result remembers its error, so the caller need not listen for errors at all times.
+  const result = new PassThrough().on('error', () => {})
+  archive.on('error', (error) => result.destroy(error))
   result.on('close', () => archive.destroy())
-  archive.pipe(entries)
+  pipeline(tarStream(plannedFiles(archive, plan), 0), result, () => {})
   return result
+}
+
+async function* plannedFiles(
+  archive: Readable,
+  { paths, isBare, added }: Omit<ArchivePlan, 'layers'>,
+): AsyncIterable<StreamedFile | TarFile> {
+  for await (const { header, body } of tarFiles(archive)) {
+    const { name, type, size } = header
+    // Symbolic links are dropped: manifest.json names the real files, and a link to an omitted layer would make the load fail.
+    if (type === 'symlink' || type === 'other' || paths.includes(name) !== isBare || added.has(name)) continue
+    yield { name, attributes: { ...header, type }, sizeBytes: type === 'file' ? size : 0, data: body }
+  }
+  for (const [name, text] of added) yield { name, attributes: { mode: 0o644 }, data: Buffer.from(text) }
 }
