@@ -158,6 +158,17 @@ t.test('text that docker refuses is refused with its position', async (t) => {
   for (const [text, says] of Object.entries(cases)) t.match(refusal(text), `a.yml:${says}`, JSON.stringify(text))
 })
 
+t.test('a text is quoted and escaped as by `docker stack config`', async (t) => {
+  const cases: Readonly<Record<string, string>> = {
+    ...Object.fromEntries(['yes', 'no', '010', '0X1F', '1:30', '~'].map((text) => [text, `"${text}"`])),
+    '*/5 * * * *': "'*/5 * * * *'",
+    "it's: x": "'it''s: x'",
+    'a \nb': '"a \\nb"',
+    '\x7f\x85\uffff\u{1f600}': '"\\x7F\\N\\uFFFF\\U0001F600"',
+  }
+  for (const [text, written] of Object.entries(cases)) t.equal(writeYaml(new Map([['a', text]])), `a: ${written}\n`)
+})
+
 t.test('a written value is read back unchanged', async () => {
   const text = fc.oneof(fc.string(), fc.string({ unit: fc.constantFrom(...' \n\t:#-?\'"|>&*!%@[]{},a1.') }))
   const { value } = fc.letrec((tie) => ({

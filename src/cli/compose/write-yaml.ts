@@ -1,5 +1,6 @@
 // Writes YAML in the style of go-yaml, which docker uses: block style, indentation by two spaces, and quotes only if
 // necessary. Strings that a YAML parser could read as another type get double quotes.
+// The package `yaml` cannot take its place: it quotes otherwise, and leaves characters unescaped that docker then refuses or changes.
 
 import { compareText } from '../../lib/text/compare-text.ts'
 import { resolvePlain } from './yaml/resolve-scalar.ts'
