@@ -198,7 +198,7 @@ t.test('API versions are compared part by part', async (t) => {
   t.equal(compareVersions('1.41', '1.41'), 0)
   t.equal(compareVersions('1.26', '1.26.0'), 0)
   t.ok(compareVersions('20.10.24+dfsg1', '20.10.25') < 0)
-  t.equal(compareVersions('dev', '25'), Number.NaN, 'neither older nor newer')
+  t.ok(Number.isNaN(compareVersions('dev', '25')), 'neither older nor newer')
 })
 
 t.test('a mistyped word finds the nearest known one', async (t) => {
