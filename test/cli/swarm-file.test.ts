@@ -170,6 +170,7 @@ t.test('files of Windows editors are read; other encodings are refused with the 
     CRLF: Buffer.from(windows),
     'UTF-8 with its mark': Buffer.from(`\ufeff${windows}`),
     'UTF-16': Buffer.from(`\ufeff${windows}`, 'utf16le'),
+    'a comment in a code page': Buffer.concat([Buffer.from('# für alle\n', 'latin1'), Buffer.from(written)]),
   }
   const path = join(folder, 'saved.yml')
   for (const [how, bytes] of Object.entries(saved)) {
@@ -178,7 +179,7 @@ t.test('files of Windows editors are read; other encodings are refused with the 
   }
   writeFileSync(path, Buffer.from(written, 'latin1'))
   const line = written.split('\n').findIndex((each) => each.includes('ü')) + 1
-  t.throws(() => readSwarmFile(path), { message: new RegExp(`saved\\.yml:${line}:\\d+: the text is not UTF-8 .*"ü"`) })
+  t.throws(() => readSwarmFile(path), { message: new RegExp(`saved\\.yml:${line}:\\d+: the text is not UTF-8`) })
 })
 
 t.test('what is no such file says so', async (t) => {

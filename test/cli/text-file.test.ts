@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { parseEnvFile } from '../../src/cli/commands/service/values.ts'
+import { readPem } from '../../src/cli/commands/swarm/flags.ts'
 import { decodeText } from '../../src/cli/line/text-file.ts'
 import { swarmctl } from './compose-run.ts'
 
@@ -24,18 +25,15 @@ const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
   'no end of the last line': (text) => littleEndian(text.trimEnd()),
 }
 const REFUSED: Readonly<Record<string, readonly [(text: string) => Buffer, RegExp]>> = {
-  'Windows-1252': [
-    (text) => Buffer.from(text, 'latin1'),
-    /:\d+:\d+: the text is not UTF-8 \(byte 0xFC, "ü" in Windows-1252\): save the file as UTF-8/,
-  ],
+  'Windows-1252': [(text) => Buffer.from(text, 'latin1'), /:[2-6]:\d+: the text is not UTF-8: save the file as UTF-8/],
   'UTF-16 without its mark': [
     (text) => Buffer.from(text, 'utf16le'),
-    /:1:1: the text is UTF-16 without a byte-order mark: save the file as UTF-8/,
+    /:1:2: the text is not UTF-8: save the file as UTF-8/,
   ],
   'UTF-32': [
     (text) =>
       Buffer.concat([...`\ufeff${text}`].map((char) => Buffer.from(Uint32Array.of(char.codePointAt(0)!).buffer))),
-    /:1:1: the text is UTF-32: save the file as UTF-8/,
+    /:1:1: the text is not UTF-8: save the file as UTF-8/,
   ],
 }
 
@@ -92,8 +90,50 @@ t.test('invalid UTF-8 is refused with its position', async (t) => {
       return (error as Error).message
     }
   }
-  t.match(refusal(Buffer.from('é: ü\r\nb: \x80', 'latin1')), /^a:1:1: .*0xE9, "é"/)
-  t.match(refusal(Buffer.concat([Buffer.from('é\r'), Buffer.from('b: \x80 ', 'latin1')])), /^a:2:4: .*0x80, "€"/)
-  t.match(refusal(Buffer.from([0x61, 0x81])), /^a:1:2: the text is not UTF-8 \(byte 0x81\): save/)
-  t.match(refusal(Buffer.from([0xff, 0xfe, 0x61])), /^a:1:1: the text is damaged UTF-16/)
+  const at = (place: string) => `a:${place}: the text is not UTF-8: save the file as UTF-8`
+  t.equal(refusal(Buffer.from('é: ü\r\nb: \x80', 'latin1')), at('1:1'))
+  t.equal(refusal(Buffer.concat([Buffer.from('é\r'), Buffer.from('b: \x80 ', 'latin1')])), at('2:4'))
+  t.equal(refusal(Buffer.from([0x61, 0x81])), at('1:2'))
+  t.equal(refusal(Buffer.from([0xff, 0xfe, 0x61])), at('1:1'))
+  t.equal(refusal(Buffer.from('a\nb\0')), at('2:2'))
+  t.equal(refusal(Buffer.from('a\ufffd')), 'a\ufffd', 'the replacement character is valid text')
+})
+
+t.test('a stray byte in a comment is harmless, and the refusal names the line of one that is not', async (t) => {
+  const latin1 = (text: string) => () => Buffer.from(text, 'latin1')
+  const wanted = await config('', (text) => Buffer.from(text))
+  const city = Buffer.from('Zürich').toString('latin1')
+  for (const text of [`# für\nCITY=${city} # schön\n`, `CITY="${city}" # schön\n`]) {
+    t.same(await config('.env', latin1(text)), wanted, text)
+  }
+  const refused = [
+    ['.env', '# für\nCITY=a # schön\nB=ü\n', '3:3'],
+    ['.env', '# für\nCITY="a\n# schön"\n', '3:6'],
+    ['app.env', '# für\nA=1 # schön\n', '2:10'],
+    ['stack.yml', '# für\nservices: # schön\n  web:\n    image: x\n    command: |\n      a\n      # schön\n', '7:12'],
+  ] as const
+  for (const [name, text, place] of refused) {
+    t.match((await config(name, latin1(text))).stderr, `${name}:${place}: the text is not UTF-8`)
+  }
+})
+
+t.test('the text around the blocks of a PEM file is a comment', async (t) => {
+  const read = (text: string): string => {
+    writeFileSync(join(folder, 'ca.pem'), Buffer.from(text, 'latin1'))
+    return readPem(join(folder, 'ca.pem'))
+  }
+  const block = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'
+  t.match(read(`Zürich CA\n${block}für alle\n`), block)
+  t.throws(() => read(`Zürich CA\n${block.replace('AAAA', 'AAüA')}`), /ca\.pem:3:3: the text is not UTF-8/)
+  t.throws(() => read('0\x82'), /ca\.pem:1:2: the text is not UTF-8/)
+})
+
+t.test("a stray byte in a comment of a repository's credentials is harmless", async (t) => {
+  const init = async (text: string): Promise<string> => {
+    writeFileSync(join(folder, 's3.env'), text, 'latin1')
+    const words = ['backup', 'init', 's3:store.test/b', '--env-file', join(folder, 's3.env')]
+    return (await swarmctl(['-H', `unix://${folder}/none.sock`, ...words], { HOME: folder })).stderr
+  }
+  t.match(await init('# für\nAWS_ACCESS_KEY_ID="id" # schön\n'), /needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY/)
+  t.match(await init('# für\nAWS_ACCESS_KEY_ID="a # schön"\n'), /s3\.env:2:27: the text is not UTF-8/)
 })

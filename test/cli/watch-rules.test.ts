@@ -56,7 +56,7 @@ t.test('patterns match as in .dockerignore', async (t) => {
 
 t.test('a sync maps the path to the target, and leaves out what is ignored or temporary', async (t) => {
   const { targets } = project(t, web('{path: src, action: sync, target: /app, ignore: [tmp/, "*.log"]}'), {
-    '.dockerignore': '# *.js\nsrc/secret\n**/*.key\n!src/public.key\n',
+    '.dockerignore': Buffer.from('# *.js\n# für alle\nsrc/secret\n**/*.key\n!src/public.key\n', 'latin1'),
   })
   t.same(targets('src/a.js', 'src/d/', 'src/d/b.log', 'src/public.key'), [
     '/app/a.js',

@@ -78,7 +78,7 @@ t.test('a backup for a public key needs no secret, and the private key opens it'
   t.notOk(stdout.includes('PRIVATE KEY'))
   writeFileSync(file, stdout)
   const inspect = (path: string, key: string) => {
-    writeFileSync(join(folder, 'key.txt'), `# created: today\n${key}\n`)
+    writeFileSync(join(folder, 'key.txt'), `# created: März\n${key}\n`, 'latin1')
     return swarmctl('swarm', 'backup', 'inspect', '--identity', join(folder, 'key.txt'), path)
   }
   t.match(await swarmctl('swarm', 'backup', 'inspect', file), { code: 1, stderr: /sealed for an age key/ })

@@ -9,7 +9,7 @@ import { readFileWithin } from '../../lib/files/read-file.ts'
 import type { Context } from '../command.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Flags } from '../line/flags.ts'
-import { linesOf, readText } from '../line/text-file.ts'
+import { damageOutsideCommentLines, type FindDamage, linesOf, readText } from '../line/text-file.ts'
 import { hiddenLine } from '../prompts.ts'
 
 /** The size limit for a backup file. A backup's content has at most 512 MiB, and encryption adds little, so no real backup reaches it. */
@@ -23,7 +23,7 @@ export interface OpenedBackup extends Backup {
 /** @throws {CliError} if the file is no backup, or if the key does not open it */
 export async function openBackup(context: Context, flags: Flags, path: string): Promise<OpenedBackup> {
   const sealed = readSealed(path)
-  const key = await keyOf(context, flags, sealed)
+  const key = await passphraseOrIdentity(context, flags, sealed)
   try {
     const archive = await openAgeFile(sealed, key)
     return { ...(await readBackup(archive)), archive }
@@ -45,7 +45,7 @@ function readSealed(path: string): Buffer {
   throw new CliError(`${path}: too large for a backup: at most ${MAX_FILE_BYTES / 2 ** 20} MiB are read`)
 }
 
-async function keyOf(context: Context, flags: Flags, sealed: Buffer): Promise<string> {
+async function passphraseOrIdentity(context: Context, flags: Flags, sealed: Buffer): Promise<string> {
   const identity = flags.text('identity')
   if (identity !== '') return await keyIn(context, flags, identity)
   if (
@@ -58,7 +58,7 @@ async function keyOf(context: Context, flags: Flags, sealed: Buffer): Promise<st
 
 /** The key file in a backup repository is itself encrypted. */
 async function keyIn(context: Context, flags: Flags, path: string): Promise<string> {
-  const lines = linesOfFile(path)
+  const lines = linesOfFile(path, damageOutsideCommentLines)
   if (lines[0]?.startsWith('-----BEGIN AGE')) {
     const password = await passphrase(context, flags, "The repository's password: ")
     return await openStateIdentity(lines.join('\n'), password).catch((error: unknown) => {
@@ -70,9 +70,9 @@ async function keyIn(context: Context, flags: Flags, path: string): Promise<stri
   return key
 }
 
-function linesOfFile(path: string): readonly string[] {
+function linesOfFile(path: string, findDamage?: FindDamage): readonly string[] {
   try {
-    return linesOf(readText(path))
+    return linesOf(readText(path, findDamage))
   } catch (error) {
     throw new CliError(errorMessage(error))
   }

@@ -5,7 +5,14 @@
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { ValueError } from '../../lib/go-text/strconv.ts'
-import { isOnlyInCommentLines, linesOf, readText } from '../line/text-file.ts'
+import {
+  DAMAGE,
+  damageOutsideCommentLines,
+  type FindDamage,
+  firstDamage,
+  linesOf,
+  readText,
+} from '../line/text-file.ts'
 import { type Lookup, substitute, TemplateProblem } from './interpolate.ts'
 import type { StackSize } from './stack-size.ts'
 
@@ -16,22 +23,21 @@ import type { StackSize } from './stack-size.ts'
  */
 export function readEnvFile(path: string, lookup: Lookup, size: StackSize): ReadonlyMap<string, string> {
   const variables = new Map<string, string>()
-  for (const [i, raw] of countedLines(path, size).entries()) {
+  for (const raw of countedLines(path, size, damageOutsideCommentLines)) {
     const line = raw.trimStart()
     if (line === '' || line.startsWith('#')) continue
     const at = line.indexOf('=')
     const name = at < 0 ? line : line.slice(0, at)
     if (name === '') throw new ValueError(`invalid env file (${path}): no variable name on line '${line}'`)
     if (/[ \t]/.test(name)) throw new ValueError(`invalid env file (${path}): variable '${name}' contains whitespaces`)
-    if (line.includes('\0')) throw new ValueError(`invalid env file (${path}): line ${i + 1} has a zero byte`)
     const value = at < 0 ? size.counting(lookup)(name) : line.slice(at + 1)
     if (value !== undefined) variables.set(name, value)
   }
   return variables
 }
 
-function countedLines(path: string, size: StackSize): readonly string[] {
-  const text = readText(path, isOnlyInCommentLines)
+function countedLines(path: string, size: StackSize, findDamage: FindDamage): readonly string[] {
+  const text = readText(path, findDamage)
   const lines = linesOf(text)
   size.add(lines.length, text.length)
   return lines
@@ -59,19 +65,9 @@ export function readDotEnv(
   onUnset: (name: string) => void = () => {},
 ): ReadonlyMap<string, string> {
   const variables = new Map<string, string>()
-  const lines = [...countedLines(path, size)]
   const known = size.counting((name) => lookup(name) ?? variables.get(name) ?? earlier.get(name))
-  for (let i = 0; i < lines.length; i++) {
-    const [text, line] = [lines[i]!, i + 1]
-    if (NOTHING_MORE.test(text)) continue
-    const [head = '', name, sign] = HEAD.exec(text) ?? []
-    const written = name === undefined ? undefined : writtenValue(text.slice(head.length), lines, i)
-    if (name === undefined || !written) {
-      throw new ValueError(`failed to read ${path}: line ${line}: unexpected ${JSON.stringify(text)}`)
-    }
-    // What follows a closing quote is the next variable.
-    lines[written.lastLine] = written.rest
-    i = written.lastLine - 1
+  for (const { line, text, name, sign, written } of assignmentsIn(countedLines(path, size, damageInDotEnv))) {
+    if (!written) throw new ValueError(`failed to read ${path}: line ${line}: unexpected ${JSON.stringify(text)}`)
     const value = sign === undefined ? known(name) : filledIn(path, line, () => expandedValue(written, known, onUnset))
     if (value !== undefined) variables.set(name, value)
   }
@@ -105,9 +101,43 @@ export function dotEnvIn(directory: string): readonly string[] {
   return existsSync(path) && !statSync(path).isDirectory() ? [path] : []
 }
 
+interface Assignment {
+  /** The first line is 1. */
+  readonly line: number
+  readonly text: string
+  readonly name: string
+  /** undefined if the name stands alone */
+  readonly sign: string | undefined
+  /** undefined if the text is no assignment; it is then the last one */
+  readonly written: WrittenValue | undefined
+}
+
+function* assignmentsIn(all: readonly string[]): Iterable<Assignment> {
+  const lines = [...all]
+  for (let i = 0; i < lines.length; i++) {
+    const text = lines[i]!
+    if (NOTHING_MORE.test(text)) continue
+    const [head, name = '', sign] = HEAD.exec(text) ?? []
+    const written = head === undefined ? undefined : writtenValue(text.slice(head.length), lines, i)
+    yield { line: i + 1, text, name, sign, written }
+    if (!written) return
+    // What follows a closing quote is the next variable.
+    lines[written.lastLine] = written.rest
+    i = written.lastLine - 1
+  }
+}
+
+function damageInDotEnv(lines: readonly string[]): number {
+  for (const { line, text, name, written } of assignmentsIn(lines)) {
+    if ((written ? name + written.text : text).includes(DAMAGE)) return firstDamage(lines, line - 1)
+  }
+  return -1
+}
+
 interface WrittenValue {
   /** The quote character around the value; '' if there is none. */
   readonly quote: string
+  /** without its quotes, or a comment after it */
   readonly text: string
   /** The index of the value's last line. Only a quoted value can span several lines. */
   readonly lastLine: number
@@ -120,7 +150,7 @@ interface WrittenValue {
  * @returns undefined if a quote is not closed, or if words follow a value of several lines
  */
 function writtenValue(start: string, lines: readonly string[], first: number): WrittenValue | undefined {
-  const bare = { quote: '', text: start, lastLine: first, rest: '' }
+  const bare = { quote: '', text: start.split(' #', 1)[0]!.trimEnd(), lastLine: first, rest: '' }
   const quote = start[0]
   if (quote !== '"' && quote !== "'") return bare
   const quoted = quotedValue(start, lines, first)
@@ -146,7 +176,7 @@ function quotedValue(start: string, lines: readonly string[], first: number): Wr
 
 function expandedValue({ quote, text }: WrittenValue, lookup: Lookup, onUnset: (name: string) => void): string {
   if (quote === "'") return text.replace(/\\./gs, (pair) => (pair === "\\'" ? "'" : pair))
-  const template = quote === '"' ? unescaped(text) : text.split(' #', 1)[0]!.trimEnd()
+  const template = quote === '"' ? unescaped(text) : text
   return substitute(template, lookup, { nestsBraces: true, onUnset })
 }
 

@@ -1,7 +1,7 @@
 // Parses YAML into a tree with positions. Anchors and merge keys are resolved, and duplicate keys are an error.
 
 import { LIMITS } from '../../api/limits.ts'
-import type { IsHarmless } from '../line/text-file.ts'
+import { DAMAGE, firstDamage } from '../line/text-file.ts'
 import {
   ComposeError,
   type Entry,
@@ -69,17 +69,19 @@ export function parseYaml(text: string, file: string, limits: YamlLimits = COMPO
   return { root, warnings: [...more, ...builder.warnings] }
 }
 
-export const isOnlyInYamlComments: IsHarmless = (damaged) => {
-  const isWhole = (node: WrittenNode): boolean => {
-    if (node.kind === 'list') return node.items.every(isWhole)
-    if (node.kind === 'map') return node.pairs.every(({ key, value }) => isWhole(key) && isWhole(value))
-    return node.kind === 'alias' || !node.text.includes('\ufffd')
+/** The `FindDamage` of YAML. */
+export function damageInYaml(lines: readonly string[], limits: { readonly nodes: number } = COMPOSE_LIMITS): number {
+  const damaged = (node: WrittenNode): readonly Mark[] => {
+    if (node.kind === 'list') return node.items.flatMap(damaged)
+    if (node.kind === 'map') return node.pairs.flatMap(({ key, value }) => [key, value].flatMap(damaged))
+    return node.kind === 'scalar' && node.text.includes(DAMAGE) ? [node.at] : []
   }
   try {
-    const [root] = parseDocuments(damaged, { depth: MAX_DEPTH, nodes: COMPOSE_LIMITS.nodes })
-    return root !== undefined && isWhole(root)
+    const [root] = parseDocuments(lines.join('\n'), { depth: MAX_DEPTH, nodes: limits.nodes })
+    const [first] = root ? damaged(root) : []
+    return first ? firstDamage(lines, first.line) : -1
   } catch (error) {
-    if (error instanceof YamlProblem) return false
+    if (error instanceof YamlProblem) return firstDamage(lines)
     throw error
   }
 }

@@ -15,7 +15,7 @@ import { isWithVariable } from './has-variable.ts'
 import { interpolate, type Lookup } from './interpolate.ts'
 import { Merger, withoutTags } from './merge.ts'
 import { ComposeError, type Entry, field, type MapNode, type Node, type Position, place } from './node.ts'
-import { isOnlyInYamlComments, parseYaml } from './parse-yaml.ts'
+import { damageInYaml, parseYaml } from './parse-yaml.ts'
 import type { StackSize } from './stack-size.ts'
 import { findUses, identity, refuseForbidden, validate } from './validate.ts'
 
@@ -126,7 +126,7 @@ class Project {
     const text =
       this.#texts.get(file.path) ??
       located({ at }, () => {
-        const read = readText(file.path, isOnlyInYamlComments)
+        const read = readText(file.path, damageInYaml)
         this.#settings.size.add(0, read.length)
         return read
       })

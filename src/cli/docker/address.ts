@@ -11,7 +11,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import { IS_WINDOWS } from '../../lib/files/local-path.ts'
 import { CliError } from '../line/cli-error.ts'
 import type { Environment, Flags } from '../line/flags.ts'
-import { readText } from '../line/text-file.ts'
+import { damageInPem, readText } from '../line/text-file.ts'
 import { currentContext } from './current-context.ts'
 import { CLUSTER_KEY, contextFile, contextTlsFolder, type DockerConfig, MANAGERS_KEY } from './docker-config.ts'
 import { parseSshUrl } from './ssh-url.ts'
@@ -131,7 +131,7 @@ function tlsFromFlags(flags: Flags, environment: Environment, config: DockerConf
 
 function readPem(path: string): string {
   try {
-    return readText(path)
+    return readText(path, damageInPem)
   } catch (error) {
     throw new CliError(`unable to resolve docker endpoint: ${errorMessage(error)}`)
   }

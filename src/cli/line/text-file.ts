@@ -6,28 +6,44 @@ import { resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { readFileWithin } from '../../lib/files/read-file.ts'
-import { quote } from '../../lib/go-text/fmt.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 
 const LINE_END = /\r\n|\n|\r/
-const AS_UTF8 = 'save the file as UTF-8'
-/** The characters 0x80 to 0x9F of Windows-1252. Its other characters are the same as in Latin-1. */
-const WINDOWS_LETTERS = '€ ‚ƒ„…†‡ˆ‰Š‹Œ Ž  ‘’“”•–—˜™š›œ žŸ'
+/** A text without one of these byte-order marks is UTF-8. */
+const MARKED: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' }
 /** These paths continue where the last read has ended; on macOS even if they stand for a regular file. */
 const DESCRIPTOR = /^\/(dev\/stdin|(dev|proc\/\w+)\/fd\/)/
 /** What pipes have given, by absolute path and reader. */
 const PIPED = new Map<string, Buffer>()
 
-/** Gets a text in which U+FFFD replaces each invalid byte, and returns whether all of these are in places that have no effect. */
-export type IsHarmless = (damaged: string) => boolean
+/** Stands for each byte that is no text. */
+export const DAMAGE = '\ufffd'
+
+/** Knows the comments of a kind of file. Returns the index of the first line with DAMAGE outside of them, or -1. */
+export type FindDamage = (lines: readonly string[]) => number
 
 /** For files in which a line that begins with # is a comment. */
-export const isOnlyInCommentLines: IsHarmless = (damaged) =>
-  linesOf(damaged).every((line) => !line.includes('\ufffd') || line.trimStart().startsWith('#'))
+export const damageOutsideCommentLines: FindDamage = (lines) =>
+  lines.findIndex((line) => line.includes(DAMAGE) && !line.trimStart().startsWith('#'))
 
-/** @throws {ValueError} with Go's text for the reason, or with the position of the first byte that is not UTF-8 */
-export function readText(path: string, isHarmless?: IsHarmless): string {
-  return decodeText(readRepeatably(path, 'text'), path, isHarmless)
+/** In a PEM file, all text around the blocks is a comment. */
+export const damageInPem: FindDamage = (lines) => {
+  let isInBlock = !lines.some((line) => line.includes('-----BEGIN '))
+  return lines.findIndex((line) => {
+    if (line.includes('-----BEGIN ')) isInBlock = true
+    if (line.includes('-----END ')) isInBlock = false
+    return isInBlock && line.includes(DAMAGE)
+  })
+}
+
+/** @returns the index of the first line with DAMAGE at or after the index `from`, or -1 */
+export function firstDamage(lines: readonly string[], from = 0): number {
+  return lines.findIndex((line, at) => at >= from && line.includes(DAMAGE))
+}
+
+/** @throws {ValueError} with Go's text for the reason, or like `decodeText` */
+export function readText(path: string, findDamage?: FindDamage): string {
+  return decodeText(readRepeatably(path, 'text'), path, findDamage)
 }
 
 /**
@@ -66,20 +82,22 @@ export function readBytes(path: string, maxBytes: number = LIMITS.textFileBytes)
   }
 }
 
-/** Removes a byte-order mark. @throws {ValueError} with file, line and encoding if the encoding is not supported */
-export function decodeText(bytes: Buffer, file: string, isHarmless?: IsHarmless): string {
-  const encoding = encodingOf(bytes)
-  const refuse = (reason: string) => new ValueError(`${file}:1:1: the text is ${reason}: ${AS_UTF8}`)
-  if (encoding === 'UTF-32') throw refuse('UTF-32')
-  if (encoding === 'UTF-16 without a mark') throw refuse('UTF-16 without a byte-order mark')
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
-  } catch {
-    if (encoding !== 'utf-8') throw refuse('damaged UTF-16')
-    const damaged = new TextDecoder().decode(bytes)
-    if (isHarmless?.(damaged)) return damaged
-    throw new ValueError(`${file}:${firstInvalid(bytes)}: ${AS_UTF8}`)
-  }
+/**
+ * Removes a byte-order mark. A zero byte is no text either: otherwise ASCII letters in any wider encoding would pass as UTF-8.
+ * @param findDamage the default is for files without comments
+ * @throws {ValueError} with file, line and column of what is no text
+ */
+export function decodeText(bytes: Buffer, file: string, findDamage: FindDamage = firstDamage): string {
+  const encoding = MARKED[bytes.toString('hex', 0, 2)] ?? 'utf-8'
+  const text = new TextDecoder(encoding).decode(bytes).replaceAll('\0', DAMAGE)
+  // A valid file may itself contain the character of DAMAGE.
+  if (!text.includes(DAMAGE) || isValid(bytes, encoding)) return text
+  const lines = linesOf(text)
+  const at = findDamage(lines)
+  if (at < 0) return text
+  throw new ValueError(
+    `${file}:${at + 1}:${lines[at]!.indexOf(DAMAGE) + 1}: the text is not UTF-8: save the file as UTF-8`,
+  )
 }
 
 /**
@@ -90,32 +108,10 @@ export function linesOf(text: string): readonly string[] {
   return text.split(LINE_END).map((line) => line.replace(/^\ufeff/, ''))
 }
 
-function encodingOf(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'UTF-32' | 'UTF-16 without a mark' {
-  const start = bytes.toString('hex', 0, 4)
-  if (start === 'fffe0000' || start === '0000feff') return 'UTF-32'
-  if (start.startsWith('fffe')) return 'utf-16le'
-  if (start.startsWith('feff')) return 'utf-16be'
-  return /^(?:00(?!00)..00(?!00)..|(?!00)..00(?!00)..00)$/.test(start) ? 'UTF-16 without a mark' : 'utf-8'
-}
-
-/** Line and column of the first byte that is not UTF-8, and the character that the byte means in Windows-1252. */
-function firstInvalid(bytes: Buffer): string {
-  const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-  const isValid = (line: Buffer) => {
-    try {
-      decoder.decode(line)
-      return true
-    } catch {
-      return false
-    }
+function isValid(bytes: Buffer, encoding: string): boolean {
+  try {
+    return !new TextDecoder(encoding, { fatal: true }).decode(bytes).includes('\0')
+  } catch {
+    return false
   }
-  const lines = linesOf(bytes.toString('latin1'))
-  const number = lines.findIndex((line) => /[\x80-\xff]/.test(line) && !isValid(Buffer.from(line, 'latin1')))
-  const line = Buffer.from(lines[number] ?? '', 'latin1')
-  const before = line.toString().split('\ufffd')[0] ?? ''
-  const byte = line[Buffer.byteLength(before)] ?? 0
-  const letter = byte < 0xa0 ? (WINDOWS_LETTERS[byte - 0x80] ?? ' ') : String.fromCharCode(byte)
-  const hex = `0x${byte.toString(16).toUpperCase()}`
-  const guess = letter === ' ' ? '' : `, ${quote(letter)} in Windows-1252`
-  return `${number + 1}:${before.length + 1}: the text is not UTF-8 (byte ${hex}${guess})`
 }

@@ -6,7 +6,7 @@ import { ValueError } from '../../../lib/go-text/strconv.ts'
 import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flag, type Flags, textType } from '../../line/flags.ts'
-import { isOnlyInCommentLines, linesOf, readText } from '../../line/text-file.ts'
+import { DAMAGE, damageInPem, linesOf, readText } from '../../line/text-file.ts'
 import { hiddenLine } from '../../prompts.ts'
 
 export const REPOSITORY_FLAGS: readonly Flag[] = [
@@ -31,7 +31,8 @@ export async function readRepositoryFlags(
   address: string,
   confirms = false,
 ): Promise<RepositoryAccess> {
-  const read = (name: string): string | undefined => (flags.changed(name) ? readText(flags.text(name)) : undefined)
+  const read = (name: string): string | undefined =>
+    flags.changed(name) ? readText(flags.text(name), damageInPem) : undefined
   try {
     const rest = {
       address: address.trim(),
@@ -85,14 +86,22 @@ async function askPassword(context: Context, flag: string, question: string, con
 
 /** Reads NAME=VALUE lines, also as a shell would source them. A `$` is text, because secrets may contain it. */
 function readEnvironment(path: string): Readonly<Record<string, string>> {
-  const entries = linesOf(readText(path, isOnlyInCommentLines)).flatMap((raw, at) => {
-    const line = raw.trim()
-    if (line === '' || line.startsWith('#')) return []
-    const [, name, value = ''] = ASSIGNMENT.exec(line) ?? []
-    const quoted = QUOTED.exec(value)
-    if (name === undefined || (!quoted && /^["']/.test(value)))
-      throw new CliError(`${path}:${at + 1}: write each line as NAME=VALUE or NAME="VALUE"`)
-    return [[name, quoted ? (quoted[1] ?? quoted[2] ?? '') : value.replace(/\s#.*/, '').trimEnd()] as const]
+  const findDamage = (lines: readonly string[]): number =>
+    lines.findIndex((line) => (variablesIn(line)?.join() ?? line).includes(DAMAGE))
+  const entries = linesOf(readText(path, findDamage)).flatMap((line, at) => {
+    const variables = variablesIn(line)
+    if (!variables) throw new CliError(`${path}:${at + 1}: write each line as NAME=VALUE or NAME="VALUE"`)
+    return variables
   })
   return Object.fromEntries(entries)
+}
+
+/** One variable, or none for a comment. Undefined if the line is neither. */
+function variablesIn(raw: string): readonly (readonly [name: string, value: string])[] | undefined {
+  const line = raw.trim()
+  if (line === '' || line.startsWith('#')) return []
+  const [, name, value = ''] = ASSIGNMENT.exec(line) ?? []
+  const quoted = QUOTED.exec(value)
+  if (name === undefined || (!quoted && /^["']/.test(value))) return undefined
+  return [[name, quoted ? (quoted[1] ?? quoted[2] ?? '') : value.replace(/\s#.*/, '').trimEnd()]]
 }

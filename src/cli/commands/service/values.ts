@@ -18,7 +18,7 @@ import { quote } from '../../../lib/go-text/fmt.ts'
 import { cut, parseInt64, parseUint, ValueError } from '../../../lib/go-text/strconv.ts'
 import { formatAddress, parseAddress } from '../../../lib/ip/cidr.ts'
 import { parse as splitWords } from '../../compose/shell-words.ts'
-import { decodeText, isOnlyInCommentLines, linesOf } from '../../line/text-file.ts'
+import { damageOutsideCommentLines, decodeText, linesOf } from '../../line/text-file.ts'
 
 const READ_FOR_ALL = 0o444
 const LONG_SYNTAX = /\w+=\w+(,\w+=\w+)*/
@@ -293,7 +293,7 @@ export function parseEnvFile(
 ): string[] {
   const invalid = (message: string) => new ValueError(`invalid env file (${name}): ${message}`)
   const lines: string[] = []
-  for (const raw of linesOf(decodeText(content, name, isOnlyInCommentLines))) {
+  for (const raw of linesOf(decodeText(content, name, damageOutsideCommentLines))) {
     const line = raw.trimStart()
     if (line === '' || line.startsWith('#')) continue
     const { before: key, found } = cut(line, '=')

@@ -10,7 +10,7 @@ import type { Context } from '../../command.ts'
 import { loadCompose, projectDirectory } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { place } from '../../compose/node.ts'
-import { isOnlyInYamlComments } from '../../compose/parse-yaml.ts'
+import { damageInYaml } from '../../compose/parse-yaml.ts'
 import type { ComposeFile } from '../../compose/project.ts'
 import { BUILD_REASON } from '../../compose/service-keys.ts'
 import { CliError, orExplain } from '../../line/cli-error.ts'
@@ -69,7 +69,7 @@ export async function readComposeFiles(context: Context, names: readonly string[
     files.push(
       name === '-'
         ? { name: 'stdin', text: await readStdin(context) }
-        : { name, text: orExplain(() => readText(name, isOnlyInYamlComments)), path: resolve(name) },
+        : { name, text: orExplain(() => readText(name, damageInYaml)), path: resolve(name) },
     )
   }
   return files
@@ -98,7 +98,7 @@ async function readStdin({ stdin }: Context): Promise<string> {
   const bytes = STDIN_BYTES.get(stdin) ?? readStdinWithin(stdin, LIMITS.textFileBytes)
   STDIN_BYTES.set(stdin, bytes)
   try {
-    return decodeText(await bytes, 'stdin', isOnlyInYamlComments)
+    return decodeText(await bytes, 'stdin', damageInYaml)
   } catch (error) {
     throw error instanceof ValueError ? new CliError(error.message) : error
   }

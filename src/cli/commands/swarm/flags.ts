@@ -22,7 +22,7 @@ import {
   textType,
   uintType,
 } from '../../line/flags.ts'
-import { readText } from '../../line/text-file.ts'
+import { damageInPem, readText } from '../../line/text-file.ts'
 
 const DEFAULT_LISTEN_HOST = '0.0.0.0'
 const DEFAULT_PORT = '2377'
@@ -85,7 +85,7 @@ function parseExternalCa(text: string): ExternalCa {
 function readCertificate(path: string): string {
   let text: string
   try {
-    text = readText(path)
+    text = readText(path, damageInPem)
   } catch (error) {
     throw new ValueError(`unable to read CA cert for external CA: ${errorMessage(error)}`)
   }
@@ -97,7 +97,7 @@ function readCertificate(path: string): string {
 export const pemFileType: FlagType = parsed('pem-file', readPem)
 
 export function readPem(path: string): string {
-  const text = readText(path)
+  const text = readText(path, damageInPem)
   if (!text.includes('-----BEGIN ')) throw new ValueError('file contents must be in PEM format')
   return text
 }

@@ -10,7 +10,7 @@ import type { BuildModel, ServiceModel } from '../../../compose/model.ts'
 import { ComposeError, place } from '../../../compose/node.ts'
 import { orExplain } from '../../../line/cli-error.ts'
 import type { Environment } from '../../../line/flags.ts'
-import { readText } from '../../../line/text-file.ts'
+import { damageOutsideCommentLines, readText } from '../../../line/text-file.ts'
 import { PathPatterns } from './path-patterns.ts'
 import type { WatchRule } from './watch-rule.ts'
 
@@ -74,7 +74,7 @@ function dockerignoreOf({ directory, context = '.', dockerfile = 'Dockerfile' }:
   const root = withoutLinks(resolve(directory, context))
   const file = [`${resolve(root, dockerfile)}.dockerignore`, join(root, '.dockerignore')].find(existsSync)
   if (file === undefined) return undefined
-  const lines = orExplain(() => readText(file)).split('\n')
+  const lines = orExplain(() => readText(file, damageOutsideCommentLines)).split('\n')
   const patterns = lines.filter((line) => !line.startsWith('#'))
   return new PathPatterns(root, patterns)
 }

@@ -9,7 +9,7 @@ import { bytesSize } from '../../../../lib/go-text/units.ts'
 import { compareText } from '../../../../lib/text/compare-text.ts'
 import { suggestions } from '../../../../lib/text/suggest.ts'
 import { ComposeError, type Entry, isNull, type MapNode, type Node } from '../../../compose/node.ts'
-import { parseYaml, type YamlLimits } from '../../../compose/parse-yaml.ts'
+import { damageInYaml, parseYaml, type YamlLimits } from '../../../compose/parse-yaml.ts'
 import { writeYaml, type YamlMap, type YamlValue } from '../../../compose/write-yaml.ts'
 import { CliError, orExplain } from '../../../line/cli-error.ts'
 import { decodeText, readBytes } from '../../../line/text-file.ts'
@@ -111,7 +111,8 @@ function readableConfig(config: ConfigSpec): YamlMap {
 export function readSwarmFile(path: string): SwarmFile {
   const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0
   if (sizeBytes > 2 * SWARM_FILE_LIMITS.bytes) throw tooLarge(path, sizeBytes)
-  const text = orExplain(() => decodeText(readBytes(path, 2 * SWARM_FILE_LIMITS.bytes), path))
+  const bytes = orExplain(() => readBytes(path, 2 * SWARM_FILE_LIMITS.bytes))
+  const text = orExplain(() => decodeText(bytes, path, (lines) => damageInYaml(lines, SWARM_FILE_LIMITS)))
   return parseSwarmFile(text, path)
 }
 
