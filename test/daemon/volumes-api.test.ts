@@ -48,7 +48,7 @@ t.test('volumes are listed, and found by name or by node and name', async (t) =>
   t.match(await swarmctl('volume rm nothing'), /^1 .*get nothing: no such volume/)
   t.match(
     await swarmctl('volume check --format {{.Node}}'),
-    /^1 a\nb\n[\s\S]*node old cannot copy volumes: its swarmd is too old/,
+    /^1 a\nb\n[\s\S]*node old cannot copy volumes: it has not reported on its volumes yet/,
   )
 })
 
@@ -56,7 +56,7 @@ t.test('a request that cannot succeed is refused with the reason, and changes no
   const stored = () => [...allObjects(cluster.store)].filter(({ kind }) => kind !== 'audit')
   const before = stored()
   t.match(await swarmctl('volume move data bare'), 'node bare cannot take it: rsync is not installed')
-  t.match(await swarmctl('volume move data old'), 'its swarmd is too old')
+  t.match(await swarmctl('volume move data old'), 'it has not reported on its volumes yet')
   t.match(await swarmctl('volume move data'), 'name either the node')
   t.match(await swarmctl('volume move --from-copy a/cache b'), 'node b has no copy of cache')
   t.match(await swarmctl('volume copy data a'), 'it has the volume itself')

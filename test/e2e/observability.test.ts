@@ -107,7 +107,7 @@ quickTest('the usage of tasks is what the engine counts', async (t) => {
     /^web 2 [\d.]+MiB \/ [\d.]+MiB$/,
   )
   const { stderr } = await host.swarmctl(['-H', `unix://${host.paths.engineSocket}`, 'stats'])
-  t.match(stderr, 'it is an older swarmd, or a Docker Engine')
+  t.match(stderr, 'the daemon is a Docker Engine')
 })
 
 quickTest('every metric of the dashboard and the rules is exported', async (t) => {
