@@ -134,7 +134,7 @@ t.test('the temporary service of compose run does not get a stored label', async
 t.test('commands claim no outside host if the daemon ignores the label', async (t) => {
   const { api, stack } = await served(t)
   await stack(`services: {db: {image: x, ${external()}}}`, 'deploy')
-  const socket = join(api.folder, 'engine.sock')
+  const socket = join(api.folder, 'ignoring.sock')
   const ignoring = createServer((asked, response) => {
     const { method, url: path, headers } = asked
     const passed = request({ socketPath: api.socket, method, path, headers }, (answer) => {
