@@ -112,11 +112,7 @@ function requireNoNesting(view: StoreView, stack: string, own: readonly string[]
 }
 
 /** The transaction that stores the exceptions. If none is left, it removes the stack's record. */
-function stored(
-  { view, clock, objectId }: ControlContext,
-  name: string,
-  exceptions: Exceptions,
-): Transaction {
+function stored({ view, clock, objectId }: ControlContext, name: string, exceptions: Exceptions): Transaction {
   const current = view.byName('stack', name)
   const now = formatTime(clock.wallMs())
   const meta = { version: 0, createdAt: now, updatedAt: now }
