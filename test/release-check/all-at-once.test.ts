@@ -32,7 +32,7 @@ async function containers(host: LabHost): Promise<readonly string[]> {
 }
 
 for (const { commit, version, others } of CASES.filter((one) => one.commit === (process.env.FROM ?? one.commit))) {
-  t.test(`a manager and two ${others}s of ${version}`, { timeout: 1_500_000 }, async (t) => {
+  t.test(`from ${version}, with n2 and n3 as ${others}s`, { timeout: 1_500_000 }, async (t) => {
     t.teardown(() => Lab.down({ name, dir }))
     const lab = await Lab.up({ name, dir, managers: 1, workers: 2, swarmd: await releasedPrograms(commit) })
     const [n1, n2, n3] = lab.hosts as [LabHost, LabHost, LabHost]
@@ -44,6 +44,7 @@ for (const { commit, version, others } of CASES.filter((one) => one.commit === (
     await net.swarmctl(`service create -d --name db ${QUICK} --constraint ${pin} --secret key --mount ${mount} busybox`)
     const [db] = await net.tasks('db', 1)
     await db.exec('sh', '-c', 'echo before >/data/rows')
+    await net.swarmctl(`service update -d --constraint-rm ${pin} db`)
     await net.swarmctl('volume copy rows n2')
     const before = await Promise.all(lab.hosts.map(containers))
     t.same(
@@ -70,12 +71,11 @@ for (const { commit, version, others } of CASES.filter((one) => one.commit === (
       t.ok(await fetchFrom(task, 'tasks.sealed'), 'a new task finds old ones')
     for (const task of sealed) t.ok(await net.until('a new name', () => fetchFrom(task, 'fresh')), 'and the reverse')
     await net.cluster.reset('fresh')
-    await net.until('no problem is left', async () => (await n1.swarmctl(['status'])).code === 0)
+    await net.until('no problem is left', () => net.swarmctl('status'))
     t.same(await Promise.all(lab.hosts.map(containers)), before, 'no container has restarted')
     t.match(await volumes.volume('rows', ({ State }) => State === 'in use'), { Node: 'n3', Copies: [{ Node: 'n2' }] })
 
     await db.exec('sh', '-c', 'echo after >>/data/rows')
-    await net.swarmctl(`service update -d --constraint-rm ${pin} db`)
     await net.swarmctl('volume move rows n2')
     const { ID } = await volumes.runningOn('db', n2)
     t.equal(await net.swarmctl(`exec ${ID} cat /data/rows /run/secrets/key`), 'before\nafter\nhidden\n')

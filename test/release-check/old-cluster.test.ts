@@ -8,11 +8,11 @@ import { DebianLab } from '../../lab/debian-lab.ts'
 import type { DebianMachine } from '../../lab/debian-machine.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must, type RunResult, run } from '../../lab/run.ts'
-import { ARCHITECTURE } from '../e2e/support/package-machine.ts'
 import { builtVersion } from '../support/built-version.ts'
 import { LAST_RELEASE, releasedPrograms } from '../support/released-build.ts'
 import { LIMIT_MS, type, until } from './shop-cluster.ts'
 
+const BUILT = join(projectRoot, 'dist/packages')
 const LONG = { timeout: 2 * LIMIT_MS }
 const LIMIT = { timeoutMs: LIMIT_MS }
 const TWO_WAYS =
@@ -25,14 +25,13 @@ t.teardown(() => rmSync(folder, { recursive: true }))
 const [lab, last] = await Promise.all([
   DebianLab.up({ name: process.env.SWARMCTL_E2E_NAME ?? 'e2eoldcluster', count: 2, images: 'base' }),
   releasedPrograms(LAST_RELEASE),
-  must([join(projectRoot, 'test/release-check/released-packages.sh'), 'ce13072', join(folder, 'old')], LIMIT),
-  must([join(projectRoot, 'scripts/package.sh'), '--into', join(folder, 'new'), ARCHITECTURE], LIMIT),
+  must([join(projectRoot, 'test/release-check/released-packages.sh'), 'ce13072', folder], LIMIT),
 ])
 t.teardown(() => lab.down())
 const [n1, n2] = lab.machines as [DebianMachine, DebianMachine]
 
-const packageOf = (age: string, ending: string): string =>
-  join(folder, age, readdirSync(join(folder, age)).find((name) => name.endsWith(ending)) ?? '')
+const packageOf = (from: string, ending: string): string =>
+  join(from, readdirSync(from).find((name) => name.endsWith(ending)) ?? '')
 const onAll = (lines: string): Promise<string[]> => Promise.all(lab.machines.map((machine) => type(machine, lines)))
 const tryOn = (machine: DebianMachine, line: string): Promise<RunResult> =>
   run(machine.execArgv(['sh', '-c', line]), LIMIT)
@@ -44,8 +43,8 @@ const daemons = (): Promise<string[]> =>
   onAll('dpkg -s swarmctl | grep -E "^(Status|Version):"; swarmd --version; systemctl show -p MainPID swarmd')
 
 for (const machine of lab.machines) {
-  await type(machine, 'cat >/old.deb', readFileSync(packageOf('old', '.deb')))
-  await type(machine, 'cat >/new.deb; dpkg-deb --control /new.deb /control', readFileSync(packageOf('new', '.deb')))
+  await type(machine, 'cat >/old.deb', readFileSync(packageOf(folder, '.deb')))
+  await type(machine, 'cat >/new.deb; dpkg-deb --control /new.deb /control', readFileSync(packageOf(BUILT, '.deb')))
 }
 
 /** Whether the package would be installed now. */
@@ -89,15 +88,15 @@ t.test('the cluster is refused, and upgraded with swarmd stopped on all nodes', 
   t.same(await onAll('ls /var/backups /var/cache | grep swarmctl || :'), ['', ''])
   for (const machine of [n1, n2])
     t.match(await tryOn(machine, 'apt-get install -qq /new.deb >&2'), { stderr: TWO_WAYS })
-  await type(n2, 'mkdir /archive; tar -C /archive -xz --strip-components=1', readFileSync(packageOf('new', '.tar.gz')))
+  await type(n2, 'mkdir /archive; tar -C /archive -xz --strip-components=1', readFileSync(packageOf(BUILT, '.tar.gz')))
   t.match(await tryOn(n2, '/archive/install.sh'), REFUSED)
   const rpm = 'rpm --force-debian --nodeps'
   await type(
     n2,
     `cat >/old.rpm; apt-get install -qq rpm; ${rpm} --install --justdb /old.rpm`,
-    readFileSync(packageOf('old', '.rpm')),
+    readFileSync(packageOf(folder, '.rpm')),
   )
-  await type(n2, 'cat >/new.rpm', readFileSync(packageOf('new', '.rpm')))
+  await type(n2, 'cat >/new.rpm', readFileSync(packageOf(BUILT, '.rpm')))
   t.match(await tryOn(n2, `${rpm} --upgrade /new.rpm`), { stderr: TWO_WAYS })
   t.match(await type(n2, `rpm -qa; ${rpm} --erase --justdb swarmctl`), /^swarmctl-0\.8\.0\S+$/)
   t.same(await daemons(), old, 'the old version is installed, and has run all the time')
@@ -109,7 +108,7 @@ t.test('the cluster is refused, and upgraded with swarmd stopped on all nodes', 
   for (const machine of [n2, n1]) await type(machine, 'systemctl start swarmd')
   await isUpgraded(t, before)
   t.same([await passes(n1), await passes(n2)], [true, true], 'a reinstallation passes')
-  t.match(await ctl(`cluster upgrade --package ${packageOf('old', '.deb')}`), { code: 1, stderr: /is newer than/ })
+  t.match(await ctl(`cluster upgrade --package ${packageOf(folder, '.deb')}`), { code: 1, stderr: /is newer than/ })
 })
 
 t.test('the way through 0.9.0 needs --finish, and a rollback ends there', LONG, async (t) => {
