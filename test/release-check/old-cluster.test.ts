@@ -16,7 +16,7 @@ const BUILT = join(projectRoot, 'dist/packages')
 const LONG = { timeout: 2 * LIMIT_MS }
 const LIMIT = { timeoutMs: LIMIT_MS }
 const TWO_WAYS =
-  /Nothing was changed\.\sThere are two ways:\n- .*--finish.*\n- Run "systemctl stop swarmd" on all nodes/
+  /Nothing was changed\.\s+There are two ways:\s+- .*--finish.*\s+- Run "systemctl stop swarmd" on all nodes/
 const REFUSED = { code: 1, stderr: TWO_WAYS }
 
 t.setTimeout(6 * LIMIT_MS)
