@@ -34,6 +34,7 @@ import { ClusterFaults } from './faults/cluster-faults.ts'
 import { PowerCuts } from './faults/cluster-power-cuts.ts'
 import { rebootWorker } from './faults/cluster-reboot.ts'
 import { Rewinds } from './faults/cluster-rewinds.ts'
+import { SetBacks } from './faults/cluster-set-backs.ts'
 import { stallLeader, stallWorker } from './faults/cluster-stall.ts'
 import { playScenario } from './scenarios/cluster-scenarios.ts'
 import { drawDisruption } from './users/cluster-disruptions.ts'
@@ -110,6 +111,7 @@ class ClusterSimulation {
   readonly #starting: StartingTasksWatch
   readonly #rbacRandom: SeededRandom
   readonly #damage: WorkerDamage | undefined
+  readonly #setBacks: SetBacks | undefined
   readonly #rbacUsers: RbacUsers | undefined
   readonly #pipelines: Pipelines | undefined
   readonly #backups: BackupOperator | undefined
@@ -158,6 +160,7 @@ class ClusterSimulation {
     this.#clientRandom = random.fork()
     if (profile.setsClocks) this.#clocks = new WrongClocks(cluster, random.fork())
     if (profile.damagesWorkers) this.#damage = new WorkerDamage(cluster, random.fork())
+    if (profile.setsBack) this.#setBacks = new SetBacks(cluster, random.fork())
     if (profile.resumes) this.#powerCuts = new PowerCuts({ ...this.#formation, random: random.fork() })
     const isCalm = (): boolean => this.#phase !== 'storm'
     if (profile.backupEveryMs)
@@ -261,6 +264,7 @@ class ClusterSimulation {
     this.#faults.begin()
     this.#clocks?.begin()
     this.#damage?.begin(() => this.#phase === 'storm')
+    this.#setBacks?.begin(() => this.#phase === 'storm')
     this.#powerCuts?.begin(() => this.#phase === 'storm')
     for (let left = rewinds; left >= 0; left--) {
       await cluster.advance(stormMs / (rewinds + 1))
@@ -274,6 +278,7 @@ class ClusterSimulation {
       cluster.registry.isDown = false
       this.#faults.heal()
       this.#clocks?.heal()
+      this.#setBacks?.heal()
     }
     if (!losesMajority) return heal()
     await loseMajority({ ...this.#formation, heal, onRewound: (first) => this.#checker.rewound(first) })

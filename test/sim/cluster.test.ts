@@ -147,6 +147,11 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
     furtherSeeds: from(5),
     reaches: ['cluster upgrade: done', 'cluster upgrade --finish: done'],
   },
+  'the five rules of data hold while workers are refused for an old swarmd': {
+    simulate: SIMULATORS.floor,
+    furtherSeeds: from(1),
+    reaches: ['floor: a refused node has a writer'],
+  },
   'backups expire, and get over locks and replaced keys': {
     simulate: SIMULATORS.backups,
     furtherSeeds: [22, 12, 10, 5, 4, ...from(46)],

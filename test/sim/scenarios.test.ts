@@ -6,6 +6,7 @@ import { runUntraced } from '../support/untraced.ts'
 import type { ClusterProfile } from './cluster/cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import type { Scenario } from './scenarios/cluster-scenarios.ts'
+import { FLOOR_SCENARIOS } from './scenarios/scenario-floor.ts'
 
 const ONLY_THE_SCENARIO: Partial<ClusterProfile> = {
   hasClient: true,
@@ -92,6 +93,16 @@ const OF_MACHINES: Cases = {
   'no heartbeat waits for a disk': { name: 'slow disks' },
 }
 
+const OF_THE_FLOOR: Cases = {
+  'a node below the floor keeps its writers through an election, and they run on after its upgrade': {
+    name: 'refused node that is upgraded',
+  },
+  'an old pin and a dead old manager hold a stored cluster at the floor, and no lower': {
+    name: 'stored cluster of an old version',
+    victim: 'follower',
+  },
+}
+
 const OF_STACKS: Cases = {
   'an automatic rollback lets a job finish': { name: 'automatic rollback during a migration', order: 'start-first' },
   'a release is not live while a service keeps crashing': { name: 'crashes during a migration' },
@@ -137,18 +148,29 @@ const OF_THE_SOAK: Cases = {
   'an outage is critical after a minute, and scales keep the way back': { name: 'scales in an outage' },
   'a program may need five minutes to listen': { name: 'start of five minutes' },
   'the tasks of the only manager lose their traffic with its engine': { name: 'stopped engine', victim: 'leader' },
+  'a drain and an update wait for the upgrade of a refused node': { name: 'refused node that is drained and upgraded' },
+  'the writers of a refused node get successors once it is removed': {
+    name: 'refused node that is removed',
+    order: 'start-first',
+  },
+  'a dead old manager alone holds a stored cluster at the floor': {
+    name: 'stored cluster of an old version',
+    victim: 'follower',
+    replicas: 2,
+  },
   'the clone of a manager stays out of the consensus': { name: 'clone', victim: 'follower' },
   'a follower that loses its way to the leader keeps its tasks': { name: 'lost way to the leader', victim: 'follower' },
 }
 
-const CASES = quickOrFull({ ...OF_SERVICES, ...OF_MACHINES, ...OF_STACKS }, OF_THE_SOAK)
+const WITH_FOLLOWERS = ['clone', 'lost way to the leader', ...Object.keys(FLOOR_SCENARIOS)]
+const CASES = quickOrFull({ ...OF_SERVICES, ...OF_MACHINES, ...OF_THE_FLOOR, ...OF_STACKS }, OF_THE_SOAK)
 
 runUntraced(t)
 
 for (const [fact, given] of Object.entries(CASES)) {
   t.test(fact, async (t) => {
     const scenario = { ...DEFAULTS, ...given }
-    const needsFollowers = ['clone', 'lost way to the leader'].includes(scenario.name ?? '')
+    const needsFollowers = WITH_FOLLOWERS.includes(scenario.name ?? '')
     const profile = {
       ...ONLY_THE_SCENARIO,
       scenario,

@@ -3,6 +3,7 @@
 import {
   drawBackupProfile,
   drawDataProfile,
+  drawFloorProfile,
   drawRbacProfile,
   drawReleaseProfile,
   drawResumeProfile,
@@ -49,6 +50,7 @@ const BY_KIND = {
   releases: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile }),
   external: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile, profile: { movesOut: true } }),
   resume: (options) => simulateCluster({ ...options, drawProfile: drawResumeProfile }),
+  floor: (options) => simulateCluster({ ...options, drawProfile: drawFloorProfile }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
   paths: simulatePaths,

@@ -19,6 +19,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
   causes: 2,
   clocks: 2,
   resume: 2,
+  floor: 6,
   releases: 10,
   external: 4,
   certificates: 2,
@@ -42,6 +43,7 @@ const LIKE_CLUSTER: readonly Kind[] = [
   'releases',
   'external',
   'resume',
+  'floor',
 ]
 
 const first = Number(process.env.SEED ?? 1_000_000)

@@ -86,7 +86,7 @@ export class CaseCluster {
   }
 
   start(): void {
-    const cluster = aCluster({ volumesStay: true })
+    const cluster = aCluster()
     const nodes = this.nodes.map(({ name }, at): Node => {
       const spec = { Role: 'worker', Availability: 'active', Labels: LABELS } as const
       return aNode(name, { spec, number: at + 1, status: { state: 'unknown', message: '', address: name } })

@@ -1,7 +1,7 @@
 // Checks what users' requests commit. It knows nothing of the product's rules or records: each transaction begins by creating a marker
 // and ends by removing it, so the events between the two are that request's.
 
-import type { Cluster, Service, Stack, User } from '../../../src/api/objects.ts'
+import type { Service, Stack, User } from '../../../src/api/objects.ts'
 import type { Rights } from '../../../src/api/rbac/rights.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { StoreEvent, StoreView, Transaction } from '../../../src/manager/store/types.ts'
@@ -12,7 +12,6 @@ import { VolumeOwnerWatch } from './cluster-volume-owners.ts'
 
 /** the smallest limit that a cluster can set */
 export const AUDIT_RECORDS = 100
-const ACCESS_PREFIX = 'io.swarmctl-access.'
 
 export interface WatchedRequest {
   readonly id: string
@@ -38,7 +37,6 @@ interface History {
   readonly stacks: Map<string, Stack>
   /** ids of requests */
   readonly committed: Set<string>
-  cluster: Cluster | undefined
 }
 
 export class RbacWatch {
@@ -70,11 +68,7 @@ export class RbacWatch {
   complaints(): readonly string[] {
     const view = this.#cluster.leader()?.manager?.store
     const records = view?.count('audit') ?? 0
-    const labels = Object.keys(view?.cluster()?.spec.Labels ?? {}).filter((label) => label.startsWith(ACCESS_PREFIX))
-    return [
-      ...(records > AUDIT_RECORDS ? [`the audit log has ${records} records`] : []),
-      ...labels.map((label) => `${label} is still a label`),
-    ]
+    return records > AUDIT_RECORDS ? [`the audit log has ${records} records`] : []
   }
 
   get #history(): History {
@@ -104,11 +98,9 @@ export class RbacWatch {
     const history = this.#history
     const object = next ?? old
     if (object?.kind === 'stack') keep(history.stacks, object, next !== undefined)
-    if (object?.kind !== 'user' && object?.kind !== 'cluster') return
+    if (object?.kind !== 'user') return
     const before = accessesOf(history)
-    if (object.kind === 'user') keep(history.users, object, next !== undefined)
-    else history.cluster = object
-    if (object.kind === 'user' && !this.#open) this.#cluster.mark('rbac: a label becomes a user')
+    keep(history.users, object, next !== undefined)
     const after = accessesOf(history)
     for (const name of new Set([...before.keys(), ...after.keys()])) {
       if (before.get(name) !== after.get(name) && name !== this.#open?.marked.request.about)
@@ -162,17 +154,12 @@ function historyFrom(view: StoreView): History {
     users: new Map(view.list('user').map((user) => [user.name, user])),
     stacks: new Map(view.list('stack').map((stack) => [stack.name, stack])),
     committed: new Set(),
-    cluster: view.cluster(),
   }
 }
 
-/** By name: the certificate and the rights of each user, whether a label or an object holds them. */
-function accessesOf({ cluster, users }: History): ReadonlyMap<string, string> {
+/** By name: the certificate and the rights of each user. */
+function accessesOf({ users }: History): ReadonlyMap<string, string> {
   const accesses = new Map<string, string>()
-  for (const [label, value] of Object.entries(cluster?.spec.Labels ?? {})) {
-    if (label.startsWith(ACCESS_PREFIX))
-      accesses.set(label.slice(ACCESS_PREFIX.length), `${/serial=([^,]*)/.exec(value)?.[1]} admin all`)
-  }
   for (const { name, certificate, rights } of users.values())
     accesses.set(name, `${certificate?.serial} ${rights.role} ${rights.stacks?.join() ?? 'all'}`)
   return accesses

@@ -1,6 +1,7 @@
 // Checks every manager's store after each entry: conditions on each state, and on each step to the next.
 
 import { PIN_LABEL } from '../../../src/api/cluster/rollout.ts'
+import { OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import { isNodeLocal } from '../../../src/api/networks/node-local-network.ts'
 import { heldVirtualIps } from '../../../src/api/object-facts.ts'
 import type { Cluster, Node, Service, Task } from '../../../src/api/objects.ts'
@@ -55,6 +56,7 @@ export class ClusterCheckers {
   /** A manager has applied an entry. `onNew` is called if it is the first one. */
   observe(manager: string, store: Store, events: readonly StoreEvent[], onNew: () => void): void {
     this.#compare(manager, store)
+    checkFloor(manager, store)
     for (const event of events) this.#step(event)
     if (store.index <= this.#highest) return
     // An entry without a change has no event, so a snapshot can have a higher index and bring only changes that were seen before.
@@ -137,6 +139,12 @@ export class ClusterCheckers {
     if (old?.kind === 'task' && old.status.state === 'pending' && next.status.state === 'assigned')
       checkHostname(next, store)
   }
+}
+
+function checkFloor(manager: string, store: Store): void {
+  const { featureLevel = OLDEST_LEVEL } = store.cluster() ?? {}
+  if (featureLevel >= OLDEST_LEVEL) return
+  throw new ClusterViolation('the level is never below the floor', `${manager} has ${featureLevel} at ${store.index}`)
 }
 
 function checkPin(old: Cluster, next: Cluster): void {

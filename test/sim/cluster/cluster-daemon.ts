@@ -265,6 +265,7 @@ export class Daemon {
       dialer: this.#dialer,
       disk: raftDisk,
       managers: () => this.managers.filter(({ nodeId }) => nodeId !== files.nodeId),
+      sessionLeaderId: () => this.connectedTo?.nodeId,
       raftConfig,
       clock,
       random,
@@ -289,11 +290,11 @@ export class Daemon {
   }
 
   async #dial(dial: DialOptions): Promise<Connection> {
-    const { host, network, files } = this.#options
+    const { host, network, files, sessions, featureLevel } = this.#options
     const connection = await network.dialer(host, { ...this.#identity() }).dial(dial)
     const { certificate, role, clusterId } = connection.peer as CertifiedPeer
     const isManager = role === 'manager' && clusterId === files.clusterId
-    if (dial.path === '/session' || dial.path === '/standby') this.#options.sessions.onWorker(connection, this.#agent)
+    if (dial.path === '/session' || dial.path === '/standby') sessions.onWorker(connection, this.#agent, featureLevel)
     if (isManager && verifies(files.certificate, certificate)) return connection
     connection.destroy()
     throw new CodedError(

@@ -1,6 +1,7 @@
 // A simulated machine. Its disks, its engine and its files outlive the swarmd that runs on it, which may be stopped or killed, or lose
 // power together with the machine.
 
+import { OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
 import type { ManagerAddress } from '../../../src/api/networks/manager-address.ts'
 import { errorCode, errorMessage } from '../../../src/lib/errors.ts'
@@ -155,6 +156,11 @@ export class SimMachine {
   /** Whether it has not been upgraded yet. */
   get isOld(): boolean {
     return this.featureLevel < OWN_FEATURE_LEVEL
+  }
+
+  /** Whether it is older than 0.9.0, so that the cluster must refuse it. */
+  get isTooOld(): boolean {
+    return this.featureLevel < OLDEST_LEVEL
   }
 
   /** Whether this swarmd knows that a manager is or was at the address. */

@@ -1,6 +1,7 @@
 // The manager part of a simulated swarmd: a production Manager with the simulated network and disk. Simulated connections and given
 // identities replace the sockets, HTTPS and certificates of src/daemon, with the same rules.
 
+import { OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
 import type { ManagerAddress } from '../../../src/api/networks/manager-address.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
@@ -13,6 +14,7 @@ import type { Access, authorizeNode } from '../../../src/manager/ca/authorize.ts
 import { ConsensusMember, type MemberCall, type MemberCallRequest } from '../../../src/manager/consensus-member.ts'
 import { Manager } from '../../../src/manager/manager.ts'
 import { nodeOfRaftId } from '../../../src/manager/membership/node-of-raft-id.ts'
+import { PeerFloor } from '../../../src/manager/membership/peer-floor.ts'
 import { ConnectionRaftTransport, RAFT_PATH, RAFT_SNAPSHOT_PATH } from '../../../src/raft/connection-raft-transport.ts'
 import type { RaftConfig } from '../../../src/raft/raft-node-types.ts'
 import { RaftStorage } from '../../../src/raft/raft-storage.ts'
@@ -53,6 +55,7 @@ export interface ManagerPartOptions {
   readonly dialer: Dialer
   readonly disk: SimulatedDisk
   readonly managers: () => readonly ManagerAddress[]
+  readonly sessionLeaderId: () => string | undefined
   readonly raftConfig: Partial<RaftConfig>
   readonly clock: Clock
   readonly random: SeededRandom
@@ -70,7 +73,18 @@ export class ManagerPart {
   constructor(options: ManagerPartOptions) {
     const { nodeId, raftId, address, dialer, disk, clock, random, log, raftConfig } = options
     this.#options = options
-    this.#transport = new ConnectionRaftTransport({ id: raftId, dialer, clock, random, log, nodeIdOf: nodeOfRaftId })
+    this.#transport = new ConnectionRaftTransport({
+      id: raftId,
+      dialer,
+      clock,
+      random,
+      log,
+      nodeIdOf: nodeOfRaftId,
+      // Up to 0.9.0, a manager announces no level, and works with any other.
+      ...(options.featureLevel > OLDEST_LEVEL && {
+        levels: new PeerFloor({ ...options, view: () => this.manager.store }),
+      }),
+    })
     const keys = { current: { id: 'k1', key: new Uint8Array(32).fill(7) } }
     this.manager = new Manager({
       nodeId,

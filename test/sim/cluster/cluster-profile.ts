@@ -10,6 +10,8 @@ export interface ClusterProfile {
   readonly resumes?: true
   /** the storages of workers are damaged */
   readonly damagesWorkers?: true
+  /** workers get a swarmd below the floor for a while, and the scenarios are those of the floor */
+  readonly setsBack?: true
   /** engines tell of kills for memory and of the output of health checks */
   readonly hasCauses?: true
   /** A client checks what really serves. Programs listen late or die late, the registry fails, and nodes are drained while all is calm. */
@@ -209,6 +211,12 @@ export function drawResumeProfile(random: SeededRandom): ClusterProfile {
   const profile = random.float() < 0.5 ? drawDataProfile(random) : drawClusterProfile(random)
   const stormMs = 60_000 + random.below(60_000)
   return { ...profile, workers: Math.min(profile.workers, 4), resumes: true, stormMs, startsOld: false }
+}
+
+/** A small cluster with data and a client, whose workers are set back below the floor. */
+export function drawFloorProfile(random: SeededRandom): ClusterProfile {
+  const managers = random.float() < 0.5 ? 3 : 1
+  return { ...drawDataProfile(random), managers, workers: 2, hasClient: true, setsBack: true }
 }
 
 /** Three managers with frequent elections, whose operator of data also upgrades, backs up and restores them, while people deploy. */

@@ -1,7 +1,9 @@
 // Checks the start of each session: whatever the leader has left out, the worker then has exactly what the leader's store implied.
+// A worker below the floor gets no session at all.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Assigned, ManagerMessage, STANDBY_CALL, WorkerMessage } from '../../../src/api/messages/dispatcher.ts'
+import { OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
+import type { Assigned, ManagerMessage, STANDBY_CALL } from '../../../src/api/messages/dispatcher.ts'
 import { OBJECTS } from '../../../src/api/messages/resumption.ts'
 import { decode } from '../../../src/lib/encoding/codec.ts'
 import type { Connection } from '../../../src/lib/net/connection.ts'
@@ -48,10 +50,12 @@ export class SessionWatch {
   }
 
   /** Call this before the agent gets the connection. */
-  onWorker(connection: Connection, agent: Agent): void {
+  onWorker(connection: Connection, agent: Agent, featureLevel: number): void {
     let sessionId = ''
     afterMessages<ManagerMessage>(connection, (message) => {
       if (message.kind === 'welcome') sessionId = message.sessionId
+      if (message.kind === 'welcome' && featureLevel < OLDEST_LEVEL)
+        this.#cluster.fail(new ClusterViolation('a node below the floor gets no session', `level ${featureLevel}`))
       if (message.kind !== 'assignments' || message.more) return 'more'
       const expected = this.#expected.get(sessionId) ?? []
       this.#expected.delete(sessionId)

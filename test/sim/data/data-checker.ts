@@ -6,6 +6,7 @@ import type { Task, Volume } from '../../../src/api/objects.ts'
 import { KEPT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
+import { RefusedWriters } from '../checks/cluster-refused-writers.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
@@ -34,6 +35,7 @@ export class DataChecker {
   readonly #divergences: Divergences
   readonly #deletions: Deletions
   readonly #recoveries: Recoveries
+  readonly #refused: RefusedWriters
   /** by name: all volumes that its writer mounts */
   readonly #partners = new Map<string, readonly string[]>()
   /** the newest committed state */
@@ -46,6 +48,7 @@ export class DataChecker {
     this.#divergences = new Divergences(cluster)
     this.#deletions = new Deletions(cluster)
     this.#recoveries = new Recoveries(cluster)
+    this.#refused = new RefusedWriters(cluster)
     cluster.observers.add((event, view) => this.#observe(event, view))
     for (const machine of cluster.machines) {
       machine.volumes.onStart = (task) => cluster.guard(() => this.#starts(machine, task))
@@ -59,6 +62,7 @@ export class DataChecker {
     this.#view = view
     this.#times.rewound(view)
     this.#claims.rewound(view)
+    this.#refused.rewound()
     this.#divergences.dissolved()
   }
 
@@ -76,6 +80,7 @@ export class DataChecker {
     })
     const reclaim = this.#claims.giveUp([...claims, ...slots.map(({ slot }) => ({ name: spec.Name, slot }))])
     this.#divergences.decided(spec.Name)
+    if (isForced) this.#refused.decided(spec.Name)
     return {
       refused: () => {
         // The command may have deleted the volume before a race has stopped it.
@@ -94,6 +99,7 @@ export class DataChecker {
     const names = this.#partners.get(name) ?? [name]
     const ofLine = this.#claims.named(name).filter((claim) => isSameLine(claim.writes ?? [], writes))
     for (const one of names) this.#divergences.decided(one)
+    this.#refused.decided(name)
     const refused = this.#claims.giveUp(names.flatMap((one) => this.#claims.named(one)))
     const done = (): void => {
       for (const one of names) this.#claims.used(contentsAt(machine, one))
@@ -137,6 +143,7 @@ export class DataChecker {
       this.#divergences.givenUp(writes)
     }
     tell()
+    this.#refused.decided(spec.Name)
     return { done }
   }
 
@@ -215,6 +222,7 @@ export class DataChecker {
     const cluster = this.#cluster
     const { old, new: next } = event
     this.#view = view
+    this.#refused.observe(event, view)
     const assigned = this.#times.observe(event, view)
     if (assigned?.volumeNotice)
       for (const { name } of dataMounts(assigned))

@@ -18,8 +18,6 @@ import { rememberSource } from '../../../src/manager/control/volumes/volume-sour
 import { copyVolume, moveVolume, recoverVolume, stopMove } from '../../../src/manager/control/volumes/volumes.ts'
 import { find } from '../../../src/manager/store/lookup.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
-import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
-import { updateTo } from '../../../src/manager/store/types.ts'
 import { replicas } from '../../../src/manager/tasks/service-settings.ts'
 import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
@@ -72,8 +70,6 @@ export class DataCommands {
   up(spec: ServiceSpec, subject: string): Operation {
     const mounts = writtenMounts(spec)
     return this.command('up', subject, async (context) => {
-      // A simulated cluster begins like an upgraded one, which refuses claims.
-      await proposeCurrent(context, (view) => [updateTo({ ...view.cluster()!, volumesStay: true })])
       const fills = await planVolumeFills(
         context,
         { Names: mounts.map(({ name }) => name), Services: [spec] },

@@ -9,6 +9,7 @@ import { BIND_SCENARIOS } from './scenario-binds.ts'
 import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
 import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
 import { FIRST_START_SCENARIOS } from './scenario-first-starts.ts'
+import { FLOOR_SCENARIOS } from './scenario-floor.ts'
 import { HEARTBEAT_SCENARIOS } from './scenario-heartbeats.ts'
 import { HOSTNAME_SCENARIOS } from './scenario-hostnames.ts'
 import { LISTENING_SCENARIOS } from './scenario-listening.ts'
@@ -34,7 +35,7 @@ const WITHOUT_RELEASES = {
   ...COMPOSE_SCENARIOS,
 }
 const WITH_RELEASES = { ...FIRST_START_SCENARIOS, ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS, ...BACKUP_SCENARIOS }
-const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS }
+const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS, ...FLOOR_SCENARIOS }
 
 export interface Settings {
   /** a sound one */
@@ -66,11 +67,12 @@ export async function playScenario(options: StageOptions & { readonly random: Se
   cluster.mark(`scenario: ${name}`)
 }
 
-function drawScenario(random: SeededRandom, { releaseEveryMs, movesOut }: ClusterProfile): Scenario {
+function drawScenario(random: SeededRandom, { releaseEveryMs, movesOut, setsBack }: ClusterProfile): Scenario {
   const hasReleases = Boolean(releaseEveryMs)
   const ofReleases = movesOut ? EXTERNAL_SCENARIOS : WITH_RELEASES
+  const ofServices = setsBack ? FLOOR_SCENARIOS : WITHOUT_RELEASES
   const pick = <const T>(items: readonly T[]): T => items[random.below(items.length)]!
-  const names = Object.keys(hasReleases ? ofReleases : WITHOUT_RELEASES) as (keyof typeof SCENARIOS)[]
+  const names = Object.keys(hasReleases ? ofReleases : ofServices) as (keyof typeof SCENARIOS)[]
   return {
     name: random.float() < (hasReleases ? 0.25 : 0.5) ? pick(names) : undefined,
     program: pick(['good', 'late', 'late', 'big', 'stubborn']),
