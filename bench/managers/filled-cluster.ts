@@ -1,7 +1,7 @@
 // The objects of a large cluster, for reads.ts. Each replica reserves memory and has claimed a volume. Every 19th waits for room, as many
 // have crashed, one volume moves, and a stack with a tenth of the services is in the middle of a release. Other stacks have nine services.
 
-import { LEVELS } from '../../src/api/feature-levels.ts'
+import { OLDEST_LEVEL } from '../../src/api/feature-levels.ts'
 import type { Node, Revision, Service, StoreObject, Task, Volume } from '../../src/api/objects.ts'
 import type { ReleaseStep } from '../../src/api/releases/records.ts'
 import type { ContainerSpec, ServiceSpec } from '../../src/api/spec.ts'
@@ -44,7 +44,7 @@ export function filledCluster(shape: Shape, size: number): readonly StoreObject[
     nodeAt(at, running.filter(({ nodeId }) => nodeId === `n${at}`).length),
   )
   const released = services.filter(({ spec }) => spec.Labels?.[STACK_LABEL] === RELEASED_STACK)
-  const cluster = aCluster({ meta, featureLevel: LEVELS.projectHabits, volumesStay: true })
+  const cluster = aCluster({ meta, featureLevel: OLDEST_LEVEL, volumesStay: true })
   return [cluster, ...nodes, ...services, ...ofSlots, ...releaseOf(released)]
 }
 
