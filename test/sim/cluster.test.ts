@@ -57,7 +57,7 @@ const QUICK: Readonly<Record<string, Case>> = {
   },
   'the five rules of data hold under an operator who restores, scales, renames and prunes': {
     simulate: data(CLIENT),
-    seeds: [2, 3],
+    seeds: [3, 6],
     reaches: ['move', 'recovery', 'restore', 'rename: done', 'volume prune: done', 'links: data passes'],
   },
   'backups bring data back and prune no more than they may, through all faults': {
