@@ -1,11 +1,14 @@
-// Refuses a swarmd or a cluster from before 0.9.0. It would ignore in silence what it does not know, such as a hook or a database's label.
+// Refuses a swarmd or a cluster from before OLDEST_VERSION. It would ignore in silence what it does not know, such as a hook.
 
+import { OLDEST_VERSION } from '../../api/cluster/oldest-version.ts'
 import { FINISH_COMMAND } from '../../api/cluster/rollout.ts'
 import { OLDEST_LEVEL } from '../../api/feature-levels.ts'
+import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { CliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 
-const OLD_SERVER = /^swarmd\/(0\.[1-8]\.\d+)/
+/** Does not match unbundled code, which calls itself 0.0.0-dev. */
+const RELEASED_SERVER = /^swarmd\/([\d.]+)[+ ]/
 
 /** What users read to see the versions and to save the cluster before they upgrade it. Every release answers these alike. */
 const OPEN_PATH = /^\/(?:_ping|version|info|nodes(?:\/[^/]+)?|swarm(?:\/unlockkey)?|swarmd\/backup)$/
@@ -17,23 +20,23 @@ export function suitsEveryRelease(method: string, path: string): boolean {
 
 /** @param server the daemon's header `Server` @throws {CliError} */
 export function requireSupportedDaemon(host: string, server: string): void {
-  const version = OLD_SERVER.exec(server)?.[1]
-  if (version === undefined) return
+  const version = RELEASED_SERVER.exec(server)?.[1]
+  if (version === undefined || compareVersions(version, OLDEST_VERSION) >= 0) return
   throw new CliError(
-    `the daemon at ${host} is swarmd ${version}, and this ${PROGRAM} needs 0.9.0 or later. Nothing was changed.
+    `the daemon at ${host} is swarmd ${version}, and this ${PROGRAM} needs ${OLDEST_VERSION} or later. Nothing was changed.
 Use the ${PROGRAM} of that version, or upgrade the cluster: \`${PROGRAM} cluster upgrade\` says how.`,
   )
 }
 
 /**
- * A swarmd of 0.9.0 has a lower level until its upgrade is finished.
+ * A swarmd of OLDEST_VERSION has a lower level until its upgrade is finished.
  * @param level undefined if the leader is too old to tell
  * @throws {CliError}
  */
 export function requireSupportedLevel(level: number | undefined): void {
   if ((level ?? 0) >= OLDEST_LEVEL) return
   throw new CliError(
-    `the cluster's upgrade to 0.9.0 is not finished, and this ${PROGRAM} needs that. Nothing was changed.
-Use ${PROGRAM} 0.9.0, or upgrade every manager and run \`${FINISH_COMMAND}\`.`,
+    `the cluster's upgrade to ${OLDEST_VERSION} is not finished, and this ${PROGRAM} needs that. Nothing was changed.
+Use ${PROGRAM} ${OLDEST_VERSION}, or upgrade every manager and run \`${FINISH_COMMAND}\`.`,
   )
 }
