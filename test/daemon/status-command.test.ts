@@ -108,11 +108,11 @@ t.test('a worker, an older swarmd and a Docker Engine are named as such', async 
   } as const
   served.access.nodeStatus = () => ({ Tasks: [task] })
   t.match(await status(), { exitCode: 1, stdout: /^$/ }, 'with a leader, it shows no tasks')
-  served.access.nodeStatus = () => ({ NoLeaderSince: Since, Tasks: [task, ended] })
+  served.access.nodeStatus = () => ({ NoLeaderSince: Since, Resumes: true, Tasks: [task, ended] })
   t.match(await status(), {
     exitCode: 1,
     stdout:
-      /^This node has had no leader since 2026-01-01T00:00:00Z .*\n\nTASK .*\ndb.1 +Failed .* 0 +not restarted: it is fenced\nweb.1 +Running .* 2 +exit \\u001b\n$/,
+      /^This node has had no leader since 2026-01-01T00:00:00Z .*\nAfter a reboot .*\n\nTASK .*\ndb.1 +Failed .* 0 +not restarted: it is fenced\nweb.1 +Running .* 2 +exit \\u001b\n$/,
   })
   t.match(await status('--format', 'json'), { exitCode: 1, stdout: /^$/ })
   served.access.nodeStatus = () => ({ NoLeaderSince: Since, Resumes: false, Tasks: [ended] })

@@ -29,7 +29,7 @@ export interface NodeStatusJson {
   readonly WaitsFor?: string
   /** since when this node has no session (RFC 3339), at most since the start of its swarmd; absent while it has one */
   readonly NoLeaderSince?: string
-  /** whether this node resumes its tasks after a boot without a leader */
+  /** whether this node resumes its tasks after a boot without a leader; always set with `NoLeaderSince` */
   readonly Resumes?: boolean
   /** the tasks that the last leader wanted to run here */
   readonly Tasks: readonly NodeTaskJson[]

@@ -105,7 +105,7 @@ export interface GrantedAccessJson extends AccessJson {
   /** the root certificates with which clients verify managers, in PEM */
   readonly RootCertificates: string
   /** The user did not exist, and was created as an admin. */
-  readonly NewUser?: boolean
+  readonly NewUser: boolean
   /** Set if the certificate expires earlier than by default, because it may not outlast the caller's own certificate. */
   readonly Shortened?: boolean
 }

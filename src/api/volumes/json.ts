@@ -26,10 +26,10 @@ export interface VolumeJson {
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
   /** where each service has last mounted the volume, if that is known */
-  readonly Targets?: Readonly<Record<string, string>>
+  readonly Targets: Readonly<Record<string, string>>
   /** the image with which each service has last used the volume */
   readonly Images: Readonly<Record<string, string>>
-  readonly CreatedAt?: string
+  readonly CreatedAt: string
   readonly Source?: VolumeSource
   /** set if the volume has a name like those of `up`, but all its services have left it, or never had it from `up` */
   readonly IsDisowned?: true
@@ -121,7 +121,7 @@ export interface VolumePruneJson {
   readonly Deleted: readonly string[]
   readonly Errors: readonly string[]
   /** the kept volumes (see KEPT_LABEL) that were not deleted, because no volume on a reachable node contains all their writes */
-  readonly Spared?: readonly string[]
+  readonly Spared: readonly string[]
 }
 
 /** The answer of `volume use`: the volumes that are now the valid data, and those that they replace. Each entry is `node/name`. */

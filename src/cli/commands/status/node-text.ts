@@ -23,11 +23,10 @@ export function nodeText({ NoLeaderSince, Resumes, Tasks }: NodeStatusJson, nowM
     errorText(task, age),
   ])
   const lines = [HEADERS, ...rows].map((cells) => cells.map((cell) => printable(cell.replace(/\s+/g, ' '))).join('\t'))
-  return `${head} It restarts crashed replicas by itself.${resumeText(Resumes)}\n\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`
+  return `${head} It restarts crashed replicas by itself.${resumeText(Resumes === true)}\n\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`
 }
 
-function resumeText(resumes: boolean | undefined): string {
-  if (resumes === undefined) return ''
+function resumeText(resumes: boolean): string {
   return resumes
     ? '\nAfter a reboot or a restart of its engine, it resumes the tasks that it was running.'
     : `\nAfter a reboot or a restart of its engine, it starts no task, because the cluster lacks the label ${CLUSTER.resume.label}=true.`

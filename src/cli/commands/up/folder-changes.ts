@@ -46,7 +46,7 @@ export async function folderChange(
   { state, volume, isStopped }: FilledFolder,
   compare: Compare,
 ): Promise<FolderChange> {
-  const { Source: source, CreatedAt = '', Labels } = volume
+  const { Source: source, CreatedAt, Labels } = volume
   if (source?.Digest === state.digest) return { kind: 'none', isNews: false }
   const wasFilled = FILLED_FROM_LABEL in Labels
   const filledAt = source?.FilledAt || (wasFilled ? CreatedAt : '')

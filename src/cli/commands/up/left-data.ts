@@ -192,7 +192,7 @@ function namesakes(stack: string, { Volume, paths }: NewVolume, volumes: readonl
     const other = Name.slice(0, -ending.length)
     return uses.some(({ service, mount: { target = '' } }) => {
       const user = scopedName(other, service)
-      const isSameTarget = resolve('/', Targets?.[user] ?? target) === resolve('/', target)
+      const isSameTarget = resolve('/', Targets[user] ?? target) === resolve('/', target)
       return isSameTarget && Slots.some((slot) => slot.replace(/\.\d+$/, '') === user)
     })
   })

@@ -153,7 +153,7 @@ async function inspectVolumes(context: Context, flags: Flags, refs: readonly str
 async function prune(context: Context, flags: Flags): Promise<void> {
   if (!flags.on('force') && !(await confirm(context, PRUNE_QUESTION))) return
   const client = await context.client()
-  const { Deleted, Errors, Spared = [] } = await client.json<VolumePruneJson>('POST', '/swarmd/volumes/prune')
+  const { Deleted, Errors, Spared } = await client.json<VolumePruneJson>('POST', '/swarmd/volumes/prune')
   if (Deleted.length > 0) context.stdout.write(`Deleted Volumes:\n${Deleted.join('\n')}\n`)
   if (Spared.length > 0) {
     context.stderr.write(
