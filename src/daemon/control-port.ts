@@ -18,7 +18,6 @@ import {
   type TlsServer,
 } from '../lib/net/tls.ts'
 import {
-  type ConnectionLimits,
   type Refusal,
   refusalBody,
   refuseUpgrade,
@@ -52,7 +51,6 @@ export interface ControlPortOptions {
   readonly gate?: Gate
   readonly clock: Clock
   readonly log: Log
-  readonly limits?: Partial<ConnectionLimits>
 }
 
 /** WebSocket close code for a node that no longer has the access that its connection requires; equal to SESSION_CLOSE.removed. */
@@ -103,7 +101,7 @@ export class ControlPort {
     this.#authorize = options.authorize
     this.#clock = options.clock
     this.#log = options.log
-    this.#acceptor = new WsAcceptor(options.limits)
+    this.#acceptor = new WsAcceptor()
     this.#credentials = options.credentials
     this.#server = createTlsServer(options.credentials, options.gate)
     const { server } = this.#server

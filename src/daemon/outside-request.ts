@@ -33,13 +33,10 @@ const NEVER_PROXIED: readonly string[] = ['localhost', '127.0.0.0/8', '::1']
  * Resolves with the head of the answer; the caller reads or destroys the rest.
  * @throws {CodedError} PROXY_FAILED, whose message names neither the server nor the proxy's password; or the errors of Node.js
  */
-export async function outsideRequest(
-  request: OutsideRequest,
-  environment: Environment = process.env,
-): Promise<IncomingMessage> {
+export async function outsideRequest(request: OutsideRequest): Promise<IncomingMessage> {
   const { method, headers, body, ca, signal } = request
   const url = new URL(request.url)
-  const proxy = proxyFor(url, environment)
+  const proxy = proxyFor(url, process.env)
   const socket = proxy && (await tunnel(proxy, url, signal))
   const host = hostOf(url)
   const way = socket

@@ -64,18 +64,13 @@ export function imagesPath(stack: string): string {
  * @param service the key of a service that has `build`
  * @throws {CliError | ComposeError}
  */
-export async function buildService(
-  site: BuildSite,
-  model: ComposeModel,
-  service: string,
-  signal?: AbortSignal,
-): Promise<BuiltService> {
+export async function buildService(site: BuildSite, model: ComposeModel, service: string): Promise<BuiltService> {
   const { call, platforms } = recipeOf(site.stack, model, service)
   const repository = builtRepository(site.stack, service)
   const variants: BuiltVariant[] = []
   // One build for each platform, because the classic image store cannot hold an image with several.
   for (const platform of platforms.length > 0 ? platforms : [site.platform]) {
-    const { id, content } = await runBuild(site, { service, platform, call }, signal)
+    const { id, content } = await runBuild(site, { service, platform, call })
     variants.push({ id, content, name: builtImageName({ repository, fingerprints: [fingerprint(content)] }) })
   }
   const fingerprints = [...new Set(variants.map(({ content }) => fingerprint(content)))]
@@ -117,7 +112,6 @@ export function withBuiltImage(spec: ServiceSpec, { image, variants }: BuiltServ
 async function runBuild(
   { context, stack, builder, isQuiet }: BuildSite,
   { service, platform, call }: { readonly service: string; readonly platform: string; readonly call: BuildCall },
-  signal: AbortSignal | undefined,
 ): Promise<Pick<BuiltVariant, 'id' | 'content'>> {
   if (!isQuiet) context.stderr.write(`Building ${service} for ${platform}\n`)
   const repository = builtRepository(stack, service)
@@ -136,12 +130,7 @@ async function runBuild(
   ]
   const environment = { ...builder.environment, ...call.environment, DOCKER_DEFAULT_PLATFORM: undefined }
   const shown = isQuiet ? undefined : context.stderr
-  const { isOk, output } = await runDocker(environment, words, {
-    input: call.dockerfile,
-    files: call.files,
-    shown,
-    signal,
-  })
+  const { isOk, output } = await runDocker(environment, words, { input: call.dockerfile, files: call.files, shown })
   if (!isOk) throw new CliError(`${output}the build of service ${service} failed, so nothing was changed`)
   const [inspected] = JSON.parse(await dockerOutput(builder, ['image', 'inspect', own])) as [{ readonly Id: string }]
   await dockerOutput(builder, ['image', 'rm', own])

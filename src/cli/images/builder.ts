@@ -24,7 +24,6 @@ export interface DockerRun {
   readonly shown?: Writable | undefined
   /** reads stdout, which is then neither shown nor kept */
   readonly consume?: (stdout: Readable) => Promise<void>
-  readonly signal?: AbortSignal | undefined
 }
 
 export interface DockerResult {
@@ -131,12 +130,12 @@ export function inheritedPath(index: number): string {
 export async function runDocker(
   environment: Environment,
   words: readonly string[],
-  { input = '', files = [], shown, consume, signal }: DockerRun = {},
+  { input = '', files = [], shown, consume }: DockerRun = {},
 ): Promise<DockerResult> {
   let [stdout, output] = ['', '']
   const descriptors = files.map(openUnnamedFile)
   try {
-    const options = { env: environment, stdio: [...STANDARD_STREAMS, ...descriptors], ...(signal && { signal }) }
+    const options = { env: environment, stdio: [...STANDARD_STREAMS, ...descriptors] }
     const child = spawn('docker', words, options) as ChildProcessWithoutNullStreams
     // docker may end before it has read its input; its exit code then says why.
     child.stdin.on('error', () => {}).end(input)
@@ -152,7 +151,6 @@ export async function runDocker(
     return { isOk: code === 0, stdout, output }
   } catch (error) {
     if (error instanceof CliError) throw error
-    if (signal?.aborted) throw new CliError('the build was stopped')
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
     throw new CliError(
       `--build needs the docker CLI: ${isMissing ? 'there is no docker in PATH' : errorMessage(error)}`,

@@ -23,7 +23,6 @@ export interface JoinOptions {
   readonly random: Random
   /** time limit for all attempts together */
   readonly timeoutMs: number
-  readonly signal?: AbortSignal
 }
 
 export interface Joined {
@@ -43,7 +42,7 @@ const UNANSWERED_TIMEOUT_MS = 5_000
  *   of the last attempt
  */
 export async function joinCluster(options: JoinOptions): Promise<Joined> {
-  const { addresses, clock, random, signal } = options
+  const { addresses, clock, random } = options
   const { digest } = parseJoinToken(options.token)
   // All attempts use the same key. The cluster derives the node's id from the key, so a second attempt does not create a second node.
   const keyPem = createKey()
@@ -68,8 +67,7 @@ export async function joinCluster(options: JoinOptions): Promise<Joined> {
       const final = !mayPass(error) || clock.nowMs() + delayMs >= lastMs
       // Every address gets at least one attempt before the join fails, because another manager may accept it.
       if (final && (attempt + 1 >= addresses.length || clock.nowMs() >= deadlineMs)) throw explain(error)
-      await sleep(clock, delayMs, signal)
-      if (signal?.aborted) throw explain(error)
+      await sleep(clock, delayMs)
     }
   }
 }
@@ -100,11 +98,11 @@ async function joinAt(
   options: JoinOptions,
   reached: () => void,
 ): Promise<Joined> {
-  const { clock, timeoutMs, signal, token, availability } = options
+  const { clock, timeoutMs, token, availability } = options
   const ask = (trust: Trust) => (request: Parameters<Parameters<typeof askCa>[0]>[0]) =>
     requestOverTls({ address, trust, clock, ...request })
   const { rootPem } = parseRootReply(
-    await askCa(ask({ kind: 'unverified' }), '/ca/root', undefined, { timeoutMs, signal }),
+    await askCa(ask({ kind: 'unverified' }), '/ca/root', undefined, { timeoutMs }),
   )
   reached()
   const found = rootDigest(rootPem)
@@ -115,7 +113,7 @@ async function joinAt(
     )
   const csr = createRequest({ keyPem, subject: { commonName: 'swarm-node' } })
   const request = { csr, token, ...(availability && { availability }) }
-  const body = await askCa(ask({ kind: 'roots', rootsPem: [rootPem] }), '/ca/issue', request, { timeoutMs, signal })
+  const body = await askCa(ask({ kind: 'roots', rootsPem: [rootPem] }), '/ca/issue', request, { timeoutMs })
   const reply = parseIssueReply(body)
   return { identity: identityOf(reply, keyPem), role: reply.role, managers: reply.managers }
 }

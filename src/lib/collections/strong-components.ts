@@ -1,7 +1,6 @@
 // Finds the cycles of a directed graph in linear time (Tarjan's algorithm). It does not recurse, as a long chain would exhaust the stack.
 
 interface Visit<T> {
-  readonly vertex: T
   readonly edges: Iterator<T>
   /** the vertex's position on the stack of vertices that are not yet assigned to a component */
   readonly position: number
@@ -21,7 +20,7 @@ export function strongComponents<T>(
   const enter = (vertex: T): void => {
     const position = open.push(vertex) - 1
     positions.set(vertex, position)
-    path.push({ vertex, edges: next(vertex)[Symbol.iterator](), position, lowest: position })
+    path.push({ edges: next(vertex)[Symbol.iterator](), position, lowest: position })
   }
   for (const start of vertices) {
     if (!positions.has(start)) enter(start)

@@ -130,10 +130,10 @@ export function readElements(bytes: Uint8Array): readonly DerElement[] {
   return elements
 }
 
-/** Reads `bytes` as a single constructed element with `tag` and returns its elements. */
-export function readConstructed(bytes: Uint8Array, tag: number = TAG.sequence): readonly DerElement[] {
+/** Reads `bytes` as a single sequence and returns its elements. */
+export function readConstructed(bytes: Uint8Array): readonly DerElement[] {
   const [only, ...more] = readElements(bytes)
-  if (only === undefined || only.tag !== tag || more.length > 0) throw malformed()
+  if (only === undefined || only.tag !== TAG.sequence || more.length > 0) throw malformed()
   return readElements(only.content)
 }
 

@@ -26,16 +26,12 @@ export interface CompiledFormat {
   renderHeader(dot: Value): string
 }
 
-/**
- * @param extra template functions in addition to docker's
- * @throws {TemplateError} if the template is invalid. The returned functions throw it too.
- */
-export function compileFormat(source: string, extra: FunctionTable = new Map()): CompiledFormat {
-  const functions = new Map([...templateFunctions, ...extra])
-  const template = parseTemplate(source, new Set(functions.keys()))
+/** @throws {TemplateError} if the template is invalid. The returned functions throw it too. */
+export function compileFormat(source: string): CompiledFormat {
+  const template = parseTemplate(source, new Set(templateFunctions.keys()))
   return {
-    render: (dot) => executeTemplate(template, dot, functions),
-    renderStrict: (dot) => executeTemplate(template, dot, functions, { missingKeyIsError: true }),
+    render: (dot) => executeTemplate(template, dot, templateFunctions),
+    renderStrict: (dot) => executeTemplate(template, dot, templateFunctions, { missingKeyIsError: true }),
     renderHeader: (dot) => executeTemplate(template, dot, headerFunctions),
   }
 }

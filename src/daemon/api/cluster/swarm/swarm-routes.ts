@@ -94,8 +94,8 @@ export function snapshotIndex(text: string): number {
  * Refuses an engine that is in swarm mode: two swarms on one machine would conflict over containers and networks.
  * @throws {CodedError} ENGINE_IN_SWARM_MODE
  */
-export async function refuseEnginesSwarm(engine: Engine, signal?: AbortSignal): Promise<void> {
-  const info: unknown = await engine.docker(signal, 'newest').info().catch(unlessRefused)
+export async function refuseEnginesSwarm(engine: Engine): Promise<void> {
+  const info: unknown = await engine.docker(undefined, 'newest').info().catch(unlessRefused)
   const problem = enginesSwarmProblem(engine, asObject(info))
   if (problem !== undefined) throw new CodedError('ENGINE_IN_SWARM_MODE', problem)
 }
