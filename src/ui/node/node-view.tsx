@@ -16,7 +16,7 @@ import { Card } from '../parts/card.tsx'
 import { Command } from '../parts/command.tsx'
 import { Meter } from '../parts/meter.tsx'
 import { PageHead } from '../parts/page-head.tsx'
-import { ProblemList } from '../parts/problem-list.tsx'
+import { ProblemList, ProblemsCard } from '../parts/problem-list.tsx'
 import { USAGE_EVERY_MS } from '../parts/service-table.tsx'
 import { Table, useShowMore } from '../parts/table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
@@ -42,11 +42,7 @@ export function NodeView({ node }: { readonly node: OverviewNode }): VNode {
       >
         <NodeAction node={node} />
       </PageHead>
-      {problems.length > 0 && (
-        <Card title="Problems">
-          <ProblemList problems={problems} />
-        </Card>
-      )}
+      <ProblemsCard problems={problems} />
       {why.value && <WhyCard why={why.value} />}
       <Card title="Tasks">
         {tiles.length > 0 ? (

@@ -10,7 +10,7 @@ import { restingTexts } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { Icon } from '../parts/icon.tsx'
 import { PageHead } from '../parts/page-head.tsx'
-import { ProblemList } from '../parts/problem-list.tsx'
+import { ProblemsCard } from '../parts/problem-list.tsx'
 import { ServiceTable } from '../parts/service-table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { NodeBoard } from './node-board.tsx'
@@ -30,9 +30,7 @@ export function Overview(): VNode {
       <WhenLoaded loaded={status}>
         {({ Problems, Down, Services }) =>
           Problems.length > 0 ? (
-            <Card title="Problems">
-              <ProblemList problems={Problems} />
-            </Card>
+            <ProblemsCard problems={Problems} />
           ) : (
             count === 0 && !Down && <NoProblem changing={Services.Total - Services.Whole} />
           )

@@ -4,9 +4,20 @@ import type { VNode } from 'preact'
 import type { ProblemJson, ProblemObject } from '../../api/observe/problems.ts'
 import { linkTo } from '../model/place.ts'
 import { Ago } from './ago.tsx'
+import { Card } from './card.tsx'
 import { Command } from './command.tsx'
 import { Icon } from './icon.tsx'
 import { useShowMore } from './table.tsx'
+
+/** Shows nothing if there is no problem. */
+export function ProblemsCard({ problems }: { readonly problems: readonly ProblemJson[] }): VNode | null {
+  if (problems.length === 0) return null
+  return (
+    <Card title="Problems">
+      <ProblemList problems={problems} />
+    </Card>
+  )
+}
 
 export function ProblemList({ problems }: { readonly problems: readonly ProblemJson[] }): VNode {
   const [most, more] = useShowMore(problems.length, 5, 'problem')

@@ -15,7 +15,7 @@ import { slotsOf, taskListPauseMs } from '../model/slots.ts'
 import { imageText, jobText, replicasText } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { PageHead } from '../parts/page-head.tsx'
-import { ProblemList } from '../parts/problem-list.tsx'
+import { ProblemsCard } from '../parts/problem-list.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { ChangeCard } from './change-card.tsx'
 import { LogCard } from './log-card.tsx'
@@ -75,11 +75,7 @@ export function ServiceView({ service }: { readonly service: OverviewService }):
         )}
         {details?.PreviousSpec && <ActionButton action={{ kind: 'roll-back', service: Name }} />}
       </PageHead>
-      {problems.length > 0 && (
-        <Card title="Problems">
-          <ProblemList problems={problems} />
-        </Card>
-      )}
+      <ProblemsCard problems={problems} />
       {why.value && <WhyCard why={why.value} />}
       {details && <UpdateCard service={service} details={details} slots={slots} />}
       {Mode === 'job' && <RunCard id={ID} changes={changes} />}

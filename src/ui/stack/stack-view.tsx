@@ -16,7 +16,7 @@ import { usesVolume } from '../model/stack-graph.ts'
 import { restingTexts } from '../model/texts.ts'
 import { Card } from '../parts/card.tsx'
 import { PageHead } from '../parts/page-head.tsx'
-import { ProblemList } from '../parts/problem-list.tsx'
+import { ProblemsCard } from '../parts/problem-list.tsx'
 import { ServiceTable } from '../parts/service-table.tsx'
 import { WhenLoaded } from '../parts/when-loaded.tsx'
 import { Graph } from './graph.tsx'
@@ -60,11 +60,7 @@ export function StackView({ stack, services }: StackViewProps): VNode {
       >
         <DeployButton stack={stack} />
       </PageHead>
-      {problems.length > 0 && (
-        <Card title="Problems">
-          <ProblemList problems={problems} />
-        </Card>
-      )}
+      <ProblemsCard problems={problems} />
       <Card title="Connections">
         <Graph stack={stack} services={services} routes={routes.value ?? []} volumes={volumes.value ?? []} />
       </Card>

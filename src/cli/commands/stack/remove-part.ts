@@ -2,13 +2,13 @@
 
 import type { SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
-import { VERSION_OF_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { freeNames, unshared } from './remove.ts'
 import { noteStillStopping, removeInOrder } from './remove-in-order.ts'
+import { baseName } from './route-readings.ts'
 import {
   plannedFilters,
   type Removal,
@@ -68,11 +68,6 @@ export async function removeLeftObjects(
     else context.stderr.write(`Keeping ${object.kind} ${object.name}: ${error}\n`)
   }
   await freeNames(client, networks)
-}
-
-/** All versions of a secret or config have this name in common. */
-function baseName({ Spec }: SecretJson): string | undefined {
-  return Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name
 }
 
 function referencedIds(specs: readonly ServiceSpec[]): ReadonlySet<string | undefined> {

@@ -139,7 +139,8 @@ function stackOf({ Labels }: { readonly Labels?: Labels }): string | undefined {
   return Labels?.[STACK_LABEL]
 }
 
-function baseName({ Spec }: SecretJson): string {
+/** All versions of a secret or config have this name in common. */
+export function baseName({ Spec }: SecretJson): string {
   return Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name ?? ''
 }
 
