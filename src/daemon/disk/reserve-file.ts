@@ -31,7 +31,7 @@ export class ReserveFile {
   async isMade(): Promise<boolean> {
     try {
       if ((await stat(this.path)).size === this.sizeBytes) {
-        // A 0.5.0 reserve has no inodes. If none are free, keep the reserved space anyway.
+        // A reserve that 0.5.0 has left has no inodes. If none are free, keep the reserved space anyway.
         if (!existsSync(this.#inodes)) await this.#makeInodes().catch(() => {})
         return true
       }

@@ -97,7 +97,7 @@ export class MembershipFile implements MirroredFile {
   }
 
   #membershipOf(value: unknown): Membership {
-    // `check` (the file's checksum) is dropped, because an older swarmd may have written it back as an ordinary field.
+    // `check` (the file's checksum) is dropped, because an early version may have stored it as an ordinary field.
     const { format, check: _, ...fields } = (value ?? {}) as Readonly<Record<string, unknown>>
     if (typeof format === 'number' && format > FORMAT) throw ofNewerVersion('STATE_UNREADABLE', this.path)
     const { listenAddress, advertiseAddress, dataPathAddress, raftId, managers, joined } = fields

@@ -50,7 +50,7 @@ export function parseDuration(text: string): number {
   return Number(text.startsWith('-') ? -total : total)
 }
 
-/** Whether the text is a duration with days or weeks, which Go and older versions of swarmd refuse. */
+/** Whether the text is a duration with days or weeks, which Go refuses. */
 export function hasDays(text: string): boolean {
   return /[dw]/.test(text) && durationMs(text) !== undefined
 }

@@ -38,7 +38,7 @@ export class LevelMark {
     this.#owner = owner
   }
 
-  /** Reads the synced position from the mark; undefined if there is no valid mark, as in the data of older versions. */
+  /** Reads the synced position from the mark; undefined if there is no valid mark, as in data that early versions have stored. */
   async read(): Promise<SyncedPosition | undefined> {
     const text = await readFile(levelMarkPath(this.#directory), 'latin1').catch(() => '')
     const [, log, sizeBytes, head] = text.split(' ')

@@ -44,7 +44,7 @@ export interface Connection {
   destroy(): void
 }
 
-/** A dial option: connect only if the other node is the leader. A follower refuses such a connection, unless it runs an older version. */
+/** A dial option: connect only if the other node is the leader. A follower refuses such a connection. */
 export interface LeaderOnly {
   /** A longer timeout that applies once the other machine has accepted the TCP connection, because a leader may queue its connections. */
   readonly timeoutMs: number

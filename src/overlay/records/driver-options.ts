@@ -25,7 +25,7 @@ export const EGRESS_NETWORK_NAME = 'swarmctl_egress'
 export const PORTS_NETWORK_ID = 'ports'
 export const PORTS_NETWORK_NAME = 'swarmctl_ports'
 
-/** An invalid resolver option (HostConfig.DnsOptions) that tasks of older versions have. It kept the engine from starting its resolver. */
+/** An invalid resolver option (HostConfig.DnsOptions) in containers that early versions have created. It kept the engine from starting its resolver. */
 export const NO_ENGINE_RESOLVER = 'ndots:'
 
 /** Driver option of an end point: addresses of the container's own name servers (`--dns`), separated by commas. */
@@ -74,8 +74,7 @@ function othersOf(option: unknown): OtherNetworks | undefined {
 
 /**
  * Option of an end point on the gateway network, and label of its container: the host-mode ports as `protocol/published/target`, separated
- * by commas. `tcp/8080/80` is open on all addresses, `tcp/8080/80@127.0.0.1;10.0.0.0/8` only on the given ones; older versions ignore ports
- * with addresses.
+ * by commas. `tcp/8080/80` is open on all addresses, `tcp/8080/80@127.0.0.1;10.0.0.0/8` only on the given ones.
  */
 export const ENDPOINT_PORTS_KEY = 'io.swarmctl.ports'
 

@@ -207,7 +207,7 @@ export class Session {
     this.#options.onWelcome(welcome)
   }
 
-  /** Leaves an older leader as for a restart. It then leaves this node's tasks in place, and starts no second writer on their data. */
+  /** Leaves a leader below `OLDEST_LEVEL` as for a restart. It then leaves this node's tasks in place, and starts no second writer on their data. */
   #decline(): void {
     this.send({ kind: 'goodbye', graceMs: TIMES.plannedStopMs })
     this.#finish({ kind: 'old-leader' })

@@ -62,12 +62,8 @@ export interface WorkerStorage {
 }
 
 const WORKER_FORMAT = 1
-/**
- * The key of the engine's description. It looks like the key of a task's status, because a downgraded worker refuses unknown keys but
- * ignores the status of an unknown task.
- */
+/** Existing stores have these two keys, although neither holds a task's status. */
 const ENGINE_KEY = 'status/engine'
-/** It looks like a status for the same reason. */
 const FOLDERS_KEY = 'status/folders'
 
 export type RecordChange =

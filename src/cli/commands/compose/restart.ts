@@ -39,7 +39,7 @@ export async function restart(context: Context, flags: Flags, names: readonly st
   const changesOf = ({ service }: ProjectService): readonly string[] =>
     (planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes ?? [])
       .map(({ Path }) => Path)
-      // An older version has deployed the same file without this label.
+      // 0.9.0 and earlier have deployed the same file without this label.
       .filter((path) => !path.includes(OPTIONAL_DEPENDENCIES_LABEL))
   // Secrets and configs may come from variables that this shell lacks, so only services with mounted files are deployed.
   const hasOnlyEdits = (one: ProjectService): boolean =>

@@ -33,7 +33,7 @@ function change(verb: 'allow' | 'disallow'): Command['run'] {
       Volumes: flags.list('volume'),
     }
     const client = await context.client()
-    // An older leader would ignore the volumes, and apply the rest.
+    // A leader of 0.9.0 would ignore the volumes, and apply the rest.
     if (body.Volumes?.length && (await featureLevel(client)) < LEVELS.volumeExceptions)
       throw new CliError(
         `--volume needs feature level ${LEVELS.volumeExceptions}: upgrade every manager. Nothing was changed.`,

@@ -1,4 +1,4 @@
-// Lets an older cluster deploy a file with `required: false`, whose label it would refuse.
+// Lets a cluster of 0.9.0 deploy a file with `required: false`, whose label it would refuse.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { OPTIONAL_DEPENDENCIES_LABEL } from '../../../api/stacks/depends-on.ts'

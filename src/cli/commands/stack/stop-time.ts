@@ -1,4 +1,4 @@
-// Decides whether the cluster can give replaced tasks the time of `--timeout`. An older daemon would ignore it, and kill a slow database.
+// Decides whether the cluster can give replaced tasks the time of `--timeout`. A daemon of 0.9.0 would ignore it, and kill a slow database.
 
 import { LEVELS } from '../../../api/feature-levels.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'

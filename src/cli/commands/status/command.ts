@@ -157,7 +157,7 @@ function verdict({ Problems, Down, Nodes, Services, Tasks }: StatusJson, isTermi
   if (Problems.some(({ Kind }) => Kind === 'no-leader'))
     return `${count}. The rest of the status is unknown until there is a leader.`
   const opening = Down ? `${Problems.length > 0 ? `${count}. ` : ''}${downText(Down)}` : `${count}.`
-  // Scripts may match the words of earlier versions.
+  // Scripts may match the words of 0.9.0.
   const complete = isTerminal ? 'services with all replicas' : 'services whole'
   return `${opening} Nodes ready: ${Nodes.Ready}/${Nodes.Total}, ${complete}: ${Services.Whole}/${Services.Total}, tasks running: ${Tasks.Running}/${Tasks.Desired}.`
 }

@@ -56,6 +56,7 @@ export async function fetchBackup(client: ApiClient, recipient: string, snapshot
   const path = snapshot === undefined ? '/swarmd/backup' : `/swarmd/snapshots/${snapshot}/backup`
   const response = await client.stream('GET', path, {
     query: { recipient },
+    // Without this header, a manager of 0.9.0 writes the nested format.
     headers: { 'User-Agent': `swarmctl/${VERSION}` },
   })
   const sealed = Buffer.concat(await response.toArray())

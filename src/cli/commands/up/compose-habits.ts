@@ -58,7 +58,7 @@ export function withDeployedHabits(
     const spec = hasDefaultFirstStart(before?.Labels) ? given : withStatedFirstStart(noted, given)
     const has = before?.Labels?.[SERVICE.firstStart.label] !== undefined
     if (!before || !(has || pathsIn(before).length > 0)) return spec
-    // Before 0.7.0, a start-first database did not get the label.
+    // A start-first database that was deployed before 0.7.0 lacks the label.
     const isNew = spec.UpdateConfig?.Order === 'start-first' && before.Labels?.[SERVICE.imageVolumes.label] !== 'keep'
     return withHabits(stack, spec, pathsIn(before), !isNew && mayKeepData(desired, spec))
   })

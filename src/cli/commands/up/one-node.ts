@@ -52,7 +52,7 @@ export function projectNode(given: string | undefined, { stack, current, nodes, 
     throw new CliError(
       `--node: no node has the host name ${quote(given)}: choose one of ${hostnames(nodes).join(', ')}`,
     )
-  // Without an id, the pin may be the very one that has stayed with an earlier node of that name. But an older client would drop the id.
+  // Without an id, the pin may be the very one that has stayed with an earlier node of that name. But swarmctl 0.9.0 would drop the id.
   const plain = { stack, name: hostnameOf(named), nodeId: '' }
   const [first, second] = pinnedNodes(plain, nodes)
   const pin = (first === named && !second) || level < LEVELS.renamedNodes ? plain : { ...plain, nodeId: named.ID }

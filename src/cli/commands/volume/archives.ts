@@ -130,7 +130,7 @@ async function folderQuery(client: ApiClient, flags: Flags): Promise<Readonly<Re
   const strip = flags.uint('strip-components')
   const check = { 'check-folder': !flags.on('keep-folder') && strip !== 0 }
   if (!strip) return check
-  // An older manager would ignore the number.
+  // A manager of 0.9.0 would ignore the number.
   if ((await featureLevel(client)) >= LEVELS.strippedFolders) return { ...check, strip: String(strip) }
   throw new CliError(
     `--strip-components needs feature level ${LEVELS.strippedFolders}: upgrade swarmd on every manager. Nothing was changed.`,
