@@ -17,12 +17,7 @@ import {
   type TlsCredentials,
   type TlsServer,
 } from '../lib/net/tls.ts'
-import {
-  type Refusal,
-  refusalBody,
-  refuseUpgrade,
-  WsAcceptor,
-} from '../lib/net/ws-connection.ts'
+import { type Refusal, refusalBody, refuseUpgrade, WsAcceptor } from '../lib/net/ws-connection.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import type { Access } from '../manager/ca/authorize.ts'
 

@@ -101,9 +101,7 @@ async function joinAt(
   const { clock, timeoutMs, token, availability } = options
   const ask = (trust: Trust) => (request: Parameters<Parameters<typeof askCa>[0]>[0]) =>
     requestOverTls({ address, trust, clock, ...request })
-  const { rootPem } = parseRootReply(
-    await askCa(ask({ kind: 'unverified' }), '/ca/root', undefined, { timeoutMs }),
-  )
+  const { rootPem } = parseRootReply(await askCa(ask({ kind: 'unverified' }), '/ca/root', undefined, { timeoutMs }))
   reached()
   const found = rootDigest(rootPem)
   if (found !== digest)

@@ -30,8 +30,8 @@ export interface LevelFileOptions {
   readonly compression: boolean
   readonly fullDisk: FullDiskPolicy | undefined
   /**
-   * A name that is written into the sync mark (level-mark.ts); a mark with another name is ignored. Stored data needs it if an early version
-   * may have replaced the directory but left the mark.
+   * A name that is written into the sync mark (level-mark.ts); a mark with another name is ignored. Stored data needs it if an early
+   * version may have replaced the directory but left the mark.
    */
   readonly owner?: string
 }
