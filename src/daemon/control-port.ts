@@ -17,13 +17,7 @@ import {
   type TlsCredentials,
   type TlsServer,
 } from '../lib/net/tls.ts'
-import {
-  type ConnectionLimits,
-  type Refusal,
-  refusalBody,
-  refuseUpgrade,
-  WsAcceptor,
-} from '../lib/net/ws-connection.ts'
+import { type Refusal, refusalBody, refuseUpgrade, WsAcceptor } from '../lib/net/ws-connection.ts'
 import type { Clock } from '../lib/time/clock.ts'
 import type { Access } from '../manager/ca/authorize.ts'
 
@@ -52,7 +46,6 @@ export interface ControlPortOptions {
   readonly gate?: Gate
   readonly clock: Clock
   readonly log: Log
-  readonly limits?: Partial<ConnectionLimits>
 }
 
 /** WebSocket close code for a node that no longer has the access that its connection requires; equal to SESSION_CLOSE.removed. */
@@ -103,7 +96,7 @@ export class ControlPort {
     this.#authorize = options.authorize
     this.#clock = options.clock
     this.#log = options.log
-    this.#acceptor = new WsAcceptor(options.limits)
+    this.#acceptor = new WsAcceptor()
     this.#credentials = options.credentials
     this.#server = createTlsServer(options.credentials, options.gate)
     const { server } = this.#server
