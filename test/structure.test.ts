@@ -322,12 +322,12 @@ t.test('every export is used', async (t) => {
 const READS_MESSAGE =
   /\b(?:[sS]tatus\??\.(?:error|message|Err|Message)|origin\??\.detail|stage\.why)\??\.(?:includes|startsWith|endsWith|match|matchAll)\(|\/\.(?:test|exec)\([\w.?]*[sS]tatus\??\.(?:error|message|Err|Message)\b/
 
-t.test('only the adapter for Docker and older nodes reads facts from our messages', async (t) => {
+t.test('only the adapter for Docker and stored tasks reads facts from our messages', async (t) => {
   t.match("origin?.detail?.startsWith('node ')", READS_MESSAGE)
   t.same(
     source.filter(({ code }) => READS_MESSAGE.test(code)).map(({ path }) => path),
     // The second one reads the engine's message.
-    ['src/api/convergence/older-texts.ts', 'src/manager/dispatcher/image-sources.ts'],
+    ['src/api/convergence/message-facts.ts', 'src/manager/dispatcher/image-sources.ts'],
   )
 })
 

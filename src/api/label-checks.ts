@@ -34,7 +34,7 @@ export function clusterSettingProblem(labels: Labels | undefined, stored?: Label
 /** The error in the first invalid label; undefined if all labels are valid. */
 export function serviceLabelProblem(labels: Labels | undefined, stored?: Labels): string | undefined {
   const known = withoutStoredUnknown('service', labels, stored)
-  // An older version has stored any text in this label, which must not block an unrelated change.
+  // An earlier version has stored any text in this label, which must not block an unrelated change.
   const { [SERVICE.external.label]: host, ...others } = known
   const checked = host === stored?.[SERVICE.external.label] ? others : known
   return labelsProblem('service', checked) ?? labelRoutes(checked).problems[0]

@@ -306,7 +306,7 @@ export interface NodeDescription {
   readonly TLSInfo?: TlsInfo
   /** nearly full disks of the node; undefined if there are none */
   readonly DiskPressure?: readonly DiskPressure[]
-  /** the version of the node's swarmd; older versions do not report it */
+  /** the version of the node's swarmd; a stored description may lack it */
   readonly SwarmdVersion?: string
   /** `tcp://host:port` on which the node accepts the certificates of users while it is a manager; the host may be a wildcard */
   readonly ApiAddress?: string
@@ -324,7 +324,7 @@ export interface NodeDescription {
   readonly EngineProblem?: string
   /**
    * What an outage of the engine means for the containers; see api/observe/engine-outage.ts. It is set earlier than `EngineProblem`, even while the
-   * engine only restarts. Older workers never set it.
+   * engine only restarts.
    */
   readonly EngineOutage?: 'containers-stay' | 'containers-stop' | 'no-containers'
   /** When the node's certificate expires (RFC 3339); only set while its renewal is overdue. */
@@ -343,7 +343,7 @@ export interface NodeDescription {
   readonly VolumeProblem?: string
   /** Why the node cannot run restic; empty if it can. undefined if the node takes no commands about a repository. */
   readonly ResticProblem?: string
-  /** what the node has at the paths that services bind; undefined from older workers */
+  /** what the node has at the paths that services bind */
   readonly BindSources?: BindSourceStates
   /**
    * Digests of the local paths that services write to, and of other bind sources that are empty folders. The digest is '' if the path is
@@ -352,7 +352,7 @@ export interface NodeDescription {
   readonly BindContents?: Readonly<Record<string, string>>
   /**
    * The inode number and creation time of each written folder that is too large for a digest. They are equal on nodes that share the
-   * folder, and differ for a copy. A network folder that may hold a database has only its inode number. undefined from older workers.
+   * folder, and differ for a copy. A network folder that may hold a database has only its inode number.
    */
   readonly LargeFolders?: Readonly<Record<string, string>>
   /** By data directory: its digest after a database server has stopped there, unless a task that can write there has started since. */
@@ -447,8 +447,8 @@ export interface ProxyReport {
   /** the ACME account thumbprint in the configuration that the proxy has loaded */
   readonly Thumbprint: string
   readonly Problem: string
-  /** whether the proxy supports all route steps: false with Caddy 2.6; missing below feature level 8 */
+  /** whether the proxy supports all route steps: false with Caddy 2.6; a stored report may lack it */
   readonly HasAllSteps?: boolean
-  /** the version of Go that the proxy was built with, such as 1.26.0; missing from older workers */
+  /** the version of Go that the proxy was built with, such as 1.26.0; undefined if the proxy has not told it */
   readonly GoVersion?: string
 }

@@ -22,7 +22,7 @@ export interface ApplyQueueOptions<Result> {
   readonly onEntry: (entry: Entry, requestId: number | undefined, result: Result | undefined) => void
   readonly onRestored: (meta: SnapshotMeta) => void
   /** called after each slice, when the state machine contains all entries up to `index` */
-  readonly onApplied: (index: number, durationMs: number) => void
+  readonly onApplied: (index: number) => void
   readonly onError: (error: unknown) => void
 }
 
@@ -103,7 +103,7 @@ export class ApplyQueue<Result> {
       this.#apply(entry)
       appliedIndex = entry.index
     }
-    if (appliedIndex > 0) onApplied(appliedIndex, clock.nowMs() - startedMs)
+    if (appliedIndex > 0) onApplied(appliedIndex)
   }
 
   #apply(entry: Entry): void {
@@ -142,7 +142,7 @@ export class ApplyQueue<Result> {
       if (this.#stopped) return
       this.#items.shift()
       onRestored(meta)
-      onApplied(meta.index, 0)
+      onApplied(meta.index)
       this.#paused = false
       this.#advance()
     } catch (error) {

@@ -48,7 +48,6 @@ export class CoreDriver {
   }
 
   step(messages: readonly Message[]): void {
-    this.#options.metrics.messagesReceived += messages.length
     this.input((core) => {
       for (const message of messages) core.step(message)
     })
@@ -102,11 +101,10 @@ export class CoreDriver {
   }
 
   #perform(ready: Ready): void {
-    const { storage, metrics, snapshots, apply, onReady } = this.#options
+    const { storage, snapshots, apply, onReady } = this.#options
     const { conf, snapshot, hardState, entries } = ready
     if (conf) this.#enterConf(conf, ready.messages)
     else this.#send(ready.messages)
-    metrics.appendedEntries += entries.length
     let durable = Promise.resolve()
     if (ready.mustPersist) {
       const saved = snapshot && snapshots.claim(snapshot)

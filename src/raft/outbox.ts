@@ -36,8 +36,8 @@ export class Outbox {
    * Sends the message only after the current state is on disk. Votes, vote requests and acknowledgements need this,
    * because they must stay true after a crash.
    */
-  sendAfterPersist(to: RaftId, body: MessageBody, term = this.#currentTerm()): void {
-    this.#messagesAfterPersist.push({ from: this.#from, to, term, ...body })
+  sendAfterPersist(to: RaftId, body: MessageBody): void {
+    this.#messagesAfterPersist.push({ from: this.#from, to, term: this.#currentTerm(), ...body })
   }
 
   proposal(result: ProposalResult): void {

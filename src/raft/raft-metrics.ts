@@ -7,13 +7,9 @@ const SYNC_BUCKETS_MS: readonly number[] = [0.25, 0.5, 1, 2, 4, 8, 16, 32, 64, 1
 
 /** All counters start at 0 when the process starts. */
 export interface RaftMetrics {
-  appendedEntries: number
-  appliedEntries: number
   /** durations of synced writes; one write may contain many entries */
   readonly sync: Histogram
-  syncedRecords: number
   proposals: number
-  proposalsRefused: number
   /** elections that this node has started */
   campaigns: number
   /** changes of the leader that this node has seen */
@@ -24,19 +20,12 @@ export interface RaftMetrics {
   snapshotsSent: number
   snapshotsReceived: number
   messagesSent: number
-  messagesReceived: number
-  /** longest time of applying entries without a pause */
-  maxApplySliceMs: number
 }
 
 export function newRaftMetrics(): RaftMetrics {
   return {
-    appendedEntries: 0,
-    appliedEntries: 0,
     sync: new Histogram(SYNC_BUCKETS_MS),
-    syncedRecords: 0,
     proposals: 0,
-    proposalsRefused: 0,
     campaigns: 0,
     leaderChanges: 0,
     snapshotsTaken: 0,
@@ -44,7 +33,5 @@ export function newRaftMetrics(): RaftMetrics {
     snapshotsSent: 0,
     snapshotsReceived: 0,
     messagesSent: 0,
-    messagesReceived: 0,
-    maxApplySliceMs: 0,
   }
 }

@@ -8,7 +8,7 @@ import { ApplyQueue } from './apply-queue.ts'
 import { isJoint } from './conf-change.ts'
 import { bootstrapState, RaftCore } from './core.ts'
 import { CoreDriver } from './core-driver.ts'
-import { DEFAULT_LIMITS, type ProposalResult, type Ready, type SoftState } from './core-types.ts'
+import { DEFAULT_LIMITS, type Ready, type SoftState } from './core-types.ts'
 import { stateLost } from './damage.ts'
 import { LeaderWatch } from './leader-watch.ts'
 import { MembershipWaiters } from './membership-waiters.ts'
@@ -98,7 +98,7 @@ export class RaftNode<Result> {
       this.#becomeReady = { resolve, reject }
     })
     this.ready.catch(() => {}) // run() reports the same error
-    options.storage.onSync = (durationMs, records) => this.#onSync(durationMs, records)
+    options.storage.onSync = (durationMs) => this.metrics.sync.observe(durationMs)
   }
 
   /**
@@ -381,7 +381,7 @@ export class RaftNode<Result> {
         snapshots.restored(meta.index)
         this.#proposals.restored(meta.index, meta.term)
       },
-      onApplied: (index, durationMs) => this.#onApplied(index, durationMs),
+      onApplied: (index) => this.#onApplied(index),
       onError,
     })
     const driver = new CoreDriver({
@@ -446,30 +446,23 @@ export class RaftNode<Result> {
   }
 
   #onReady(ready: Ready): void {
-    for (const result of ready.proposals) this.#onProposal(result)
+    for (const result of ready.proposals) this.#proposals.report(result, this.#leader())
     if (ready.softState) this.#onSoftState(ready.softState)
     for (const result of ready.reads) this.#reads.report(result, this.#applied)
     if (ready.softState || ready.entries.length + ready.reads.length > 0) this.#ticker.works()
   }
 
-  #onProposal(result: ProposalResult): void {
-    if (result.kind === 'refused') this.metrics.proposalsRefused++
-    this.#proposals.report(result, this.#leader())
-  }
-
   #onEntry(entry: Entry, requestId: number | undefined, result: Result | undefined): void {
-    this.metrics.appliedEntries++
     this.#appliedTerm = entry.term
     this.#snapshots?.count(entry)
     this.#proposals.applied(entry, requestId, result)
     this.#memberships.applied(entry)
   }
 
-  #onApplied(index: number, durationMs: number): void {
+  #onApplied(index: number): void {
     const core = this.#core
     if (!core) return
     this.#applied = index
-    this.metrics.maxApplySliceMs = Math.max(this.metrics.maxApplySliceMs, durationMs)
     core.applied(index)
     this.#reads.applied(index)
     this.#snapshots?.takeIfDue(index)
@@ -551,11 +544,6 @@ export class RaftNode<Result> {
     if (errorCode(error) === 'RAFT_STATE_LOST')
       this.#options.storage.markLost(this.id, errorMessage(error)).catch(() => {})
     this.#scope.spawn('raft', () => Promise.reject(error))
-  }
-
-  #onSync(durationMs: number, records: number): void {
-    this.metrics.sync.observe(durationMs)
-    this.metrics.syncedRecords += records
   }
 }
 

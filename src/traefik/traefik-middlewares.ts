@@ -3,7 +3,16 @@
 import { regexesOf, regexOf } from '../api/routes/go-regex.ts'
 import { headerNameOf, headerNamesOf, peerUrlOf, realmOf, urlTemplateOf } from '../api/routes/header-values.ts'
 import type { Route, RouteStep } from '../api/routes/route.ts'
-import { folderOf, invalid, itemsOf, nameOf, numberOf, rangesOf, usersOf, wordOf } from '../api/routes/route-values.ts'
+import {
+  folderOf,
+  invalid,
+  itemsOf,
+  numberOf,
+  rangesOf,
+  usersOf,
+  validName,
+  wordOf,
+} from '../api/routes/route-values.ts'
 import type { Labels } from '../api/spec.ts'
 import { STACK_LABEL } from '../api/stacks/stack-plan.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
@@ -211,7 +220,7 @@ function forwardAuthStep(options: TraefikOptions, stack: string | undefined): Ro
     uri,
     copied: options.optional('authresponseheaders', headerNamesOf) ?? [],
     sent: options.optional('authrequestheaders', headerNamesOf),
-    cookies: options.optional('addauthcookiestoresponse', (text) => itemsOf(text).map(nameOf)),
+    cookies: options.optional('addauthcookiestoresponse', (text) => itemsOf(text).map(validName)),
     signIn: options.optional('authsigninurl', urlTemplateOf),
     resolvesLocation: !options.isOn('preservelocationheader'),
   }

@@ -2,7 +2,7 @@
 
 import { STICKY_COOKIE } from '../api/http/route-labels.ts'
 import type { Route, RouteOptions, Step } from '../api/routes/route.ts'
-import { folderOf, hostOf, nameOf, portOf, wordOf } from '../api/routes/route-values.ts'
+import { folderOf, hostOf, portOf, validName, wordOf } from '../api/routes/route-values.ts'
 import type { Fields } from './traefik-middlewares.ts'
 import { ifValid } from './traefik-options.ts'
 
@@ -14,7 +14,7 @@ export function traefikService(
   const isSticky = [...service].some(([key, value]) => key.startsWith('loadbalancer.sticky') && value !== 'false')
   const options: RouteOptions = {
     protocol: protocol && wordOf(protocol, 'http', 'h2c', 'https'),
-    sticky: isSticky ? nameOf(field('sticky.cookie.name') ?? STICKY_COOKIE) : undefined,
+    sticky: isSticky ? validName(field('sticky.cookie.name') ?? STICKY_COOKIE) : undefined,
     hidesHost: /^(false|f|0)$/i.test(field('passhostheader') ?? '') || undefined,
   }
   const attributes = cookieAttributes((key) => field(`sticky.cookie.${key}`))

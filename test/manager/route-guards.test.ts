@@ -1,7 +1,7 @@
 // Which server forward auth asks, what Caddy 2.6 gets, and what the API says about labels that miss their aim.
 
 import t from 'tap'
-import { olderSite } from '../../src/api/http/older-site.ts'
+import { basicSite } from '../../src/api/http/basic-site.ts'
 import type { Service } from '../../src/api/objects.ts'
 import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
@@ -99,7 +99,7 @@ t.test('Caddy 2.6 keeps the routes that it could serve, and closes those that it
   const older = (labels: Labels) =>
     labelSites({ a: labels })
       .sites.filter(({ host }) => host === 'a.test')
-      .flatMap((site) => olderSite(site).routes.filter(({ scheme }) => scheme === 'http'))
+      .flatMap((site) => basicSite(site).routes.filter(({ scheme }) => scheme === 'http'))
       .map(({ steps }) => steps.map(({ kind }) => kind).join())
   const second = (rule: string, fields: Labels) => ({
     ...routed('a'),

@@ -551,6 +551,7 @@ t.test('entries are applied in slices that let other work run', (t) => {
   }
   const applied: number[] = []
   const slices: number[] = []
+  let sliceStartMs = nowMs
   const cluster = new SimulatedCluster(62)
   const queue = new ApplyQueue<void>({
     stateMachine: {
@@ -567,7 +568,10 @@ t.test('entries are applied in slices that let other work run', (t) => {
     session: 1,
     onEntry: () => {},
     onRestored: () => {},
-    onApplied: (_index, durationMs) => slices.push(durationMs),
+    onApplied: () => {
+      slices.push(nowMs - sliceStartMs)
+      sliceStartMs = nowMs
+    },
     onError: (error) => t.fail(String(error)),
   })
   const data = encodeEnvelope({ session: 1, requestId: 1, data: Buffer.from('a') })

@@ -30,7 +30,7 @@ export interface StoredImage {
   readonly snapshotId: string
   /** No manager had the image, and its name does not prove its content. A recovery loads it only if the user asks for that. */
   readonly isUnverified?: true
-  /** The node has verified that the archive contains all layers. Nodes before 0.5.0 do not check this. */
+  /** The node has verified that the archive contains all layers. An image that 0.4.0 has stored lacks this. */
   readonly isWhole?: true
 }
 

@@ -4,7 +4,7 @@
 import { parseTime } from '../../lib/time/clock.ts'
 import { specsEqual } from '../specs/spec-equality.ts'
 import { exitMeaning, exitsOnPurpose } from './exit-meaning.ts'
-import { followsLostNode, isMisplaced, wasNeverHealthy } from './older-texts.ts'
+import { followsLostNode, isMisplaced, wasNeverHealthy } from './message-facts.ts'
 import { hasExited, type SlotTask, startMs } from './slot-task.ts'
 
 export interface FailureSeries<T extends SlotTask> {

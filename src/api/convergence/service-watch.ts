@@ -16,7 +16,7 @@ import { TIMES } from '../times.ts'
 import { exitMeaning } from './exit-meaning.ts'
 import { FAILURES_IN_A_LOOP, RECOVERY_MS } from './failure-series.ts'
 import { keepsChange } from './keeps-change.ts'
-import { updateWait } from './older-texts.ts'
+import { updateWait } from './message-facts.ts'
 import { type ProgressLine, type ProgressTracker, progressTracker, type Step } from './progress.ts'
 import { failureHint, type SlotWait, taskWait } from './slot-condition.ts'
 import {

@@ -5,7 +5,7 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { lacksCommand } from '../observe/task-cause.ts'
 import type { TaskWait } from '../observe/task-wait.ts'
 import { FAILURES_IN_A_LOOP, type FailureSeries, failureSeries, RECOVERY_MS, recoveryMs } from './failure-series.ts'
-import { schedulerWait, wasNeverHealthy } from './older-texts.ts'
+import { schedulerWait, wasNeverHealthy } from './message-facts.ts'
 import { hasExited, isWanted, oldestFirst, placedStartMs, type SlotTask, serves, startMs } from './slot-task.ts'
 
 export type SlotWait = TaskWait | { readonly For: 'readiness' }

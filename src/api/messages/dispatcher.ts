@@ -262,6 +262,7 @@ export type ManagerMessage =
       readonly role: 'worker' | 'manager'
       readonly availability: 'active' | 'pause' | 'drain'
       readonly nodeLabels: Readonly<Record<string, string>>
+      /** Only a 0.9.0 worker reads this, and only without `trust`. */
       readonly rootDigest: string
       /** `issuer`: digest of the root certificate that signs new certificates. `roots`: digests of all trusted root certificates. */
       readonly trust?: { readonly issuer: string; readonly roots: readonly string[] }

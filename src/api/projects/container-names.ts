@@ -27,7 +27,7 @@ export function hasDefaultName(spec: ServiceSpec): boolean {
 /**
  * The service's `container_name`. `up` makes it an alias on each network, where the file's own aliases stand too. So unless
  * it is stored, it is known only if the networks share no more than one alias beside the service's key.
- * @param stored the name in the stack's releases. An older client may have changed the aliases since.
+ * @param stored the name in the stack's releases. The aliases may have changed since.
  */
 export function containerNameOf(spec: ServiceSpec, isOwn: IsOwnNetwork, stored?: string): string | undefined {
   const { key } = stackAndKey(spec)

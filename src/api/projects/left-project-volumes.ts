@@ -84,7 +84,7 @@ function hasFromUp(spec: ServiceSpec, name: string, volumes: readonly KnownVolum
   const { Labels = {}, TaskTemplate } = spec
   const mount = TaskTemplate?.ContainerSpec?.Mounts?.find(({ Source = '' }) => firstVolumeName(Source) === name)
   if (!mount || !mayBeOfUp(spec, name, volumes)) return false
-  // Jobs and the services of an older `up` lack the first label.
+  // Jobs, and services that an earlier version has stored, lack the first label.
   const isOfUp =
     SERVICE.firstStart.label in Labels || (VOLUME.volumes.label in Labels && mount.VolumeOptions?.NoCopy === true)
   return isOfUp || isFilled(name, volumes) || name.startsWith(`${stackOf(spec)}_anon-`)

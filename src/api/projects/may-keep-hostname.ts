@@ -20,7 +20,7 @@ export function mayKeepHostname({ Name = '', Labels = {}, TaskTemplate = {}, Mod
   return hasData(slot) && hasFreeHostname(slot)
 }
 
-/** `up` sets these two labels, and so did its older versions. A deployed project therefore needs no new release. */
+/** `up` sets these two labels, and stored services have them too. A deployed project therefore needs no new release. */
 export function asksForKeptHostname(labels: Labels = {}): boolean {
   const isOfUp = SERVICE.firstStart.label in labels && SERVICE.imageVolumes.label in labels
   return isOfUp && settingValue(SERVICE.keepHostname, labels)

@@ -20,7 +20,7 @@ export function ownerOfRunService(name: string): string {
   return name.replace(NAME, '')
 }
 
-/** Decides by the shape of the spec, because older clients and stored releases have no label for it. */
+/** Decides by the shape of the spec, because stored services and releases have no label for it. */
 export function isRunService({ Name = '', Labels, Mode, EndpointSpec }: ServiceSpec): boolean {
   return (
     Mode?.Replicated?.Replicas === 0 &&

@@ -1,5 +1,5 @@
 // A project's `container_name`s are stored in its releases, beside the specs. In a spec, a name would count as a change of the service: it
-// would run `pre_start` steps again, shift what a rollback returns to, and be removed by each `up` of an older client. Pure.
+// would run `pre_start` steps again, and shift what a rollback returns to. Pure.
 
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Release } from '../objects.ts'
@@ -25,7 +25,7 @@ export function deployedNames(
   return withNames(names, given)
 }
 
-/** Gives these services their `earlier` names. A service keeps its own where that is unknown, as in a release of an older version. */
+/** Gives these services their `earlier` names. A service keeps its own where that is unknown, as in a release that an earlier version has stored. */
 export function restoredNames(names: Names, earlier: Names, services: Iterable<string>): Names {
   const restored = new Set(services)
   return withNames(

@@ -46,7 +46,7 @@ export interface ServiceJson extends ObjectJson {
   readonly StoppedAt?: string
   /** Only swarmd sends this field: the time that the command behind the current update gives the old tasks to stop. */
   readonly StopGraceMs?: number
-  /** Only swarmd sends this field: the outside host that the service stands for. Docker and older versions ignore the label. */
+  /** Only swarmd sends this field: the outside host that the service stands for. Docker ignores the label. */
   readonly External?: string
   readonly ServiceStatus?: {
     readonly RunningTasks?: number

@@ -84,7 +84,7 @@ export function switchOf(text: string): boolean {
 }
 
 /** The name of a secret, config or cookie. */
-export function nameOf(text: string): string {
+export function validName(text: string): string {
   if (/^[\w.-]{1,128}$/.test(text)) return text
   throw invalid('name', text, 'must have at most 128 letters, digits and _.-')
 }

@@ -20,11 +20,11 @@ import {
   hostOf,
   invalid,
   itemsOf,
-  nameOf,
   numberOf,
   orElse,
   rangesOf,
   switchOf,
+  validName,
   wordOf,
 } from '../routes/route-values.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
@@ -36,8 +36,8 @@ const MAX_TIMEOUT_MS = 24 * 3_600_000
 const row = rowMaker(['service'])
 
 const SWITCH = trimmed('on or off', ['on', 'off'], switchOf)
-const SECRET = trimmed('the name of a secret', [], nameOf)
-const CONFIG = trimmed('the name of a config', [], nameOf)
+const SECRET = trimmed('the name of a secret', [], validName)
+const CONFIG = trimmed('the name of a config', [], validName)
 const HEADER_NAMES = 'names of headers, separated by commas'
 
 export const ROUTES = row({

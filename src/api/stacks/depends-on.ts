@@ -11,8 +11,8 @@ import type { Labels, ServiceSpec } from '../spec.ts'
 export const DEPENDS_ON_LABEL = 'io.swarmctl.depends-on'
 
 /**
- * Names those of the dependencies that are awaited only until they fail, separated by commas. It is a label of its own, because an older
- * worker would drop the whole order if it met a new word in DEPENDS_ON_LABEL.
+ * Names those of the dependencies that are awaited only until they fail, separated by commas. It is a label of its own, because a worker
+ * of 0.9.0 would drop the whole order if it met a new word in DEPENDS_ON_LABEL.
  */
 export const OPTIONAL_DEPENDENCIES_LABEL = 'io.swarmctl.optional-dependencies'
 
@@ -63,7 +63,7 @@ export function dependencyLabels(dependencies: readonly Dependency[]): Labels {
 }
 
 /**
- * The spec with the optional dependencies of `other`. That label only shortens a wait, and older versions did not write it. So it is no
+ * The spec with the optional dependencies of `other`. That label only shortens a wait, and 0.9.0 does not write it. So it is no
  * reason to run a step or a job again.
  */
 export function withOptionalOf(other: ServiceSpec, spec: ServiceSpec): ServiceSpec {

@@ -48,10 +48,6 @@ export function packedTargetOf({ File }: SecretReference): PackedTarget | undefi
   return { part: Number(part), parts: Number(parts), isReadOnly: access === 'ro', path }
 }
 
-export function hasProjectFiles(container: Pick<ContainerSpec, 'Secrets'> | undefined): boolean {
-  return container?.Secrets?.some((reference) => packedTargetOf(reference) !== undefined) === true
-}
-
 /** The ids of the secrets that output must not reveal. Project files do not count: their lines are ordinary words, and far too many. */
 export function maskedSecretIds(container: ContainerSpec | undefined): readonly string[] {
   return (container?.Secrets ?? []).filter((one) => !packedTargetOf(one)).map(({ SecretID = '' }) => SecretID)

@@ -191,7 +191,7 @@ export class Allocator implements Controller {
     return { transactions: [[updateTo({ ...task, attachments: [{ ...network, addresses }] }), status('assigned')]] }
   }
 
-  /** Chooses subnets for a network that has none. A network gets them when it is created, but an older version may have left them out. */
+  /** Chooses subnets for a network that has none. A network gets them when it is created, but a stored network may lack them. */
   #allocateNetwork(
     view: StoreView,
     service: Service,

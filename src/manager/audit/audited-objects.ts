@@ -5,7 +5,7 @@ import type { Release, Revision, Service, StoreObject, Task, User } from '../../
 import { isRecord, specsEqual } from '../../api/specs/spec-equality.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
-import { findOptional, nameOf } from '../store/lookup.ts'
+import { findOptional, objectName } from '../store/lookup.ts'
 import type { Change, StoreView, Transaction } from '../store/types.ts'
 
 const FINDABLE = ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'user'] as const
@@ -113,7 +113,7 @@ function auditedObject(view: StoreView, object: StoreObject, Change?: AuditedObj
   return {
     Kind: object.kind,
     ID: object.id,
-    Name: object.kind === 'cluster' ? object.spec.Name : nameOf(object),
+    Name: object.kind === 'cluster' ? object.spec.Name : objectName(object),
     Stack: stackOf(view, object),
     Change,
   }

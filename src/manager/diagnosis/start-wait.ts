@@ -1,6 +1,6 @@
 // Finds what a wanted task waits for before it runs. `service ps`, `why`, `status` and the commands that wait all show this answer.
 
-import { schedulerWait } from '../../api/convergence/older-texts.ts'
+import { schedulerWait } from '../../api/convergence/message-facts.ts'
 import { isBeforeTurn } from '../../api/convergence/slot-task.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'

@@ -1,7 +1,7 @@
 // The history in `swarmctl why`, derived from the tasks in the store: why each task was created, which nodes the
 // scheduler could choose from, how the task ended, and which task replaced it.
 
-import { isMisplaced } from '../../api/convergence/older-texts.ts'
+import { isMisplaced } from '../../api/convergence/message-facts.ts'
 import { isSuperseded } from '../../api/convergence/superseded.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
@@ -226,9 +226,9 @@ export function errorOf({ status }: Task): string {
 }
 
 /** Names the task whose log is worth reading: the last one that has had a container and has failed, or whose health check fails. */
-export function lastFailure(tasks: readonly Task[], nameOf: (task: Task) => string): Pick<WhyJson, 'FailedTask'> {
+export function lastFailure(tasks: readonly Task[], shownName: (task: Task) => string): Pick<WhyJson, 'FailedTask'> {
   const [last] = tasks
     .filter(({ status }) => status.container && (status.state === 'failed' || status.cause))
     .sort((a, b) => compareText(b.status.timestamp, a.status.timestamp))
-  return last && !isSuperseded(last, tasks) ? { FailedTask: { ID: last.id, Name: nameOf(last) } } : {}
+  return last && !isSuperseded(last, tasks) ? { FailedTask: { ID: last.id, Name: shownName(last) } } : {}
 }

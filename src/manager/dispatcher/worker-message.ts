@@ -135,20 +135,20 @@ function parseStatus(value: unknown): StorableStatus {
     ...(wait && { wait }),
     ...(status.isStartedAgain === true && { isStartedAgain: true }),
     ...(status.imageStartPeriodMs !== undefined && {
-      imageStartPeriodMs: within(status.imageStartPeriodMs, 0, Number.MAX_SAFE_INTEGER, 'imageStartPeriodMs'),
+      imageStartPeriodMs: upTo(status.imageStartPeriodMs, Number.MAX_SAFE_INTEGER, 'imageStartPeriodMs'),
     }),
     ...(status.imageIntervalMs !== undefined && {
-      imageIntervalMs: within(status.imageIntervalMs, 0, Number.MAX_SAFE_INTEGER, 'imageIntervalMs'),
+      imageIntervalMs: upTo(status.imageIntervalMs, Number.MAX_SAFE_INTEGER, 'imageIntervalMs'),
     }),
     ...(status.killedAfterMs !== undefined && {
-      killedAfterMs: within(status.killedAfterMs, 0, Number.MAX_SAFE_INTEGER, 'killedAfterMs'),
+      killedAfterMs: upTo(status.killedAfterMs, Number.MAX_SAFE_INTEGER, 'killedAfterMs'),
     }),
     ...(status.isNotReady === true && { isNotReady: true }),
     ...(health && { health }),
     ...(status.startedAt !== undefined && { startedAt: text(status.startedAt, 'startedAt').slice(0, MAX_ID) }),
     ...(status.isUnconfirmed === true && { isUnconfirmed: true }),
     ...(status.checkWaitMs !== undefined && {
-      checkWaitMs: within(status.checkWaitMs, 0, CHECK_WAIT_MAX_MS, 'checkWaitMs'),
+      checkWaitMs: upTo(status.checkWaitMs, CHECK_WAIT_MAX_MS, 'checkWaitMs'),
     }),
     ...(Array.isArray(status.listeningPorts) && { listeningPorts: parsePorts(status.listeningPorts) }),
     ...(Array.isArray(status.quickPorts) && { quickPorts: parsePorts(status.quickPorts) }),
@@ -179,8 +179,8 @@ function parseWait(value: unknown): WorkerWait | undefined {
 function parseRestarts(value: unknown): OwnRestarts {
   const { count, failures, times, reason } = fields(value, 'restarts')
   return {
-    count: within(count, 0, Number.MAX_SAFE_INTEGER, 'count'),
-    failures: within(failures, 0, Number.MAX_SAFE_INTEGER, 'failures'),
+    count: upTo(count, Number.MAX_SAFE_INTEGER, 'count'),
+    failures: upTo(failures, Number.MAX_SAFE_INTEGER, 'failures'),
     times: list(times, 'times', LIMITS.restartTimes, (time) => text(time, 'time').slice(0, MAX_ID)),
     reason: text(reason, 'reason'),
   }
@@ -220,7 +220,7 @@ function withTroubles(description: Fields): Fields {
   const route = (value: unknown): Fields => {
     const { Route, Service, Status, Percent, Since } = fields(value, 'route')
     const texts = { Route: text(Route, 'route'), Service: text(Service, 'service'), Since: text(Since, 'since') }
-    return { ...texts, Status: number(Status, 'status'), Percent: within(Percent, 0, 100, 'percent') }
+    return { ...texts, Status: number(Status, 'status'), Percent: upTo(Percent, 100, 'percent') }
   }
   return {
     ...description,
@@ -256,9 +256,9 @@ function list<T>(value: unknown, what: string, most: number, item: (value: unkno
   return value.map(item)
 }
 
-function within(value: unknown, least: number, most: number, what: string): number {
+function upTo(value: unknown, most: number, what: string): number {
   const given = number(value, what)
-  if (!Number.isInteger(given) || given < least || given > most) throw malformed(what)
+  if (!Number.isInteger(given) || given < 0 || given > most) throw malformed(what)
   return given
 }
 
@@ -279,8 +279,8 @@ function parsePrivateRanges(value: unknown): readonly string[] {
 function parseDataPath(value: unknown): DataPlaneReport {
   const report = fields(value, 'report')
   return {
-    port: within(report.port, 0, 65_535, 'port'),
-    mtu: within(report.mtu, 0, 65_535, 'mtu'),
+    port: upTo(report.port, 65_535, 'port'),
+    mtu: upTo(report.mtu, 65_535, 'mtu'),
     encryptionKeys: list(report.encryptionKeys, 'encryptionKeys', MAX_KEYS, (key) => text(key, 'key')),
     encryptionProblem: text(report.encryptionProblem, 'encryptionProblem'),
     routes: list(report.routes, 'routes', MAX_REPORTED, (route) => text(route, 'route')).filter(
@@ -298,7 +298,7 @@ function parseDataPath(value: unknown): DataPlaneReport {
         return {
           nodeId: text(nodeId, 'nodeId').slice(0, MAX_ID),
           encrypted: encrypted === true,
-          mtu: within(mtu, 0, 65_535, 'mtu'),
+          mtu: upTo(mtu, 65_535, 'mtu'),
         }
       }),
     }),

@@ -7,7 +7,7 @@ import { settingValue } from '../../api/settings/setting.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { type Controller, type Decision, NOTHING } from '../loop/controller.ts'
-import { nameOf } from '../store/lookup.ts'
+import { objectName } from '../store/lookup.ts'
 import { type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 
 const NAMED_MAX = 5
@@ -20,7 +20,7 @@ export interface EncryptionObstacle {
 
 export function encryptionStatus(view: StoreView): EncryptionJson {
   const cluster = view.cluster()
-  const Obstacles = encryptionObstacles(view).map(({ node, text }) => `node ${nameOf(node)} ${text}`)
+  const Obstacles = encryptionObstacles(view).map(({ node, text }) => `node ${objectName(node)} ${text}`)
   return { Stage: cluster?.encryption ?? 'off', IsWanted: isWanted(cluster), Obstacles }
 }
 
@@ -56,7 +56,7 @@ function faultOf(view: StoreView, { status, dataPath }: Node): string | undefine
   const others = (dataPath.encryption?.unreached ?? []).flatMap((id) => view.get('node', id) ?? [])
   const awaited = others
     .filter((other) => other.status.state === 'ready')
-    .map(nameOf)
+    .map(objectName)
     .sort(compareText)
   if (awaited.length === 0) return undefined
   const cause = dataPath.encryptionProblem || `let ${WIREGUARD_PORTS_TEXT} through in both directions`
@@ -66,7 +66,7 @@ function faultOf(view: StoreView, { status, dataPath }: Node): string | undefine
 /** WireGuard accepts a source address from only one peer. */
 function sharedAddress(node: Node, owners: ReadonlyMap<string, Node>): string | undefined {
   const other = owners.get(addressOf(node))
-  return other && other.id !== node.id ? `has the same address as node ${nameOf(other)}` : undefined
+  return other && other.id !== node.id ? `has the same address as node ${objectName(other)}` : undefined
 }
 
 export function addressOf(node: Node): string {

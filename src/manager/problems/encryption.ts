@@ -6,7 +6,7 @@ import { CLUSTER } from '../../api/settings/cluster.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import { addressOf, encryptionObstacles } from '../membership/encryption-stage.ts'
-import { nameOf } from '../store/lookup.ts'
+import { objectName } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { command, ofNode } from './problem.ts'
 
@@ -35,7 +35,7 @@ export function encryptionProblems(view: StoreView, nowMs: number): readonly Pro
     ofNode(node, 'encryption', {
       ...problem,
       Severity: 'warning',
-      Summary: `the change of the cluster's encryption waits for node ${nameOf(node)}`,
+      Summary: `the change of the cluster's encryption waits for node ${objectName(node)}`,
       Cause: `it ${text}`,
       Advice:
         'Remove the cause, or the node if it is gone for good. Until then, traffic between nodes may be unencrypted.',
@@ -47,7 +47,7 @@ export function encryptionProblems(view: StoreView, nowMs: number): readonly Pro
       ofNode(node, 'encryption', {
         ...problem,
         Severity: 'critical',
-        Summary: `node ${nameOf(node)} cannot encrypt, so its containers reach no other node`,
+        Summary: `node ${objectName(node)} cannot encrypt, so its containers reach no other node`,
         Cause: node.dataPath?.encryptionProblem ?? '',
         Advice: 'Install wireguard-tools there, or wireguard-go if its kernel has no WireGuard.',
       }),

@@ -1,7 +1,7 @@
 // Judges a service by the symptom: clients reach none of its replicas. The cause plays no part here.
 
 import { isEndedByNode, wasDown } from '../../api/convergence/failure-series.ts'
-import { wasNeverHealthy } from '../../api/convergence/older-texts.ts'
+import { wasNeverHealthy } from '../../api/convergence/message-facts.ts'
 import { isDone, isPeriodic } from '../../api/convergence/slot-state.ts'
 import { hasExited, oldestFirst, startMs } from '../../api/convergence/slot-task.ts'
 import { hookTimeMs } from '../../api/hooks/task-hooks.ts'

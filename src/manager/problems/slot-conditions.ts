@@ -1,6 +1,6 @@
 // Derives the conditions of a service's slots from the store, and describes their failures.
 
-import { predecessorError } from '../../api/convergence/older-texts.ts'
+import { predecessorError } from '../../api/convergence/message-facts.ts'
 import { type SlotCondition, slotCondition } from '../../api/convergence/slot-condition.ts'
 import { serves } from '../../api/convergence/slot-task.ts'
 import type { Service, Task } from '../../api/objects.ts'

@@ -12,6 +12,7 @@ import { RoutePeers } from '../http/route-peers.ts'
 import { changesRoutes, routeReader } from '../http/service-routes.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
+import { imageOf } from '../tasks/service-settings.ts'
 
 const SERVICES_AT_ONCE = 50
 
@@ -66,10 +67,6 @@ function isPaused(object: StoreEvent['new']): boolean {
 function hasFailedToRun(view: StoreView, proxy: Service): boolean {
   const failed = proxy.updateProgress?.failedTaskIds ?? []
   return isPaused(proxy) && failed.some((id) => view.get('task', id)?.status.state === 'failed')
-}
-
-function imageOf(spec: ServiceSpec | undefined): string {
-  return spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
 }
 
 /** Whether the proxy is in an unfinished update to another image. */

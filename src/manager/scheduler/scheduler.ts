@@ -224,8 +224,8 @@ function isWaiting(task: Task): boolean {
 }
 
 /**
- * Whether the scheduler has not tried to place the task yet. A waiting task that still has addresses also counts as new: an older version
- * of swarmd did not release them, so the next pass has to.
+ * Whether the scheduler has not tried to place the task yet. A waiting task that still has addresses also counts as new: an earlier version
+ * has stored it without releasing them, so the next pass has to.
  */
 function isNew(task: Task): boolean {
   return task.status.error === '' || hasAddresses(task)

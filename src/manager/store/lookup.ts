@@ -41,7 +41,7 @@ export function findOptional<K extends Findable>(
 
 function byFullName<K extends Findable>(view: StoreView, kind: K, name: string): readonly ObjectsByKind[K][] {
   // The store's index ignores case.
-  return (namesakes(view, kind, name) as readonly ObjectsByKind[K][]).filter((each) => nameOf(each) === name)
+  return (namesakes(view, kind, name) as readonly ObjectsByKind[K][]).filter((each) => objectName(each) === name)
 }
 
 function namesakes(view: StoreView, kind: Findable, name: string): readonly ObjectsByKind[Findable][] {
@@ -52,7 +52,7 @@ function namesakes(view: StoreView, kind: Findable, name: string): readonly Obje
   return named ? [named] : []
 }
 
-export function nameOf(object: ObjectsByKind[Findable]): string {
+export function objectName(object: ObjectsByKind[Findable]): string {
   switch (object.kind) {
     case 'certificate':
     case 'audit':

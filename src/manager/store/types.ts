@@ -57,14 +57,7 @@ export function auditRecordOf(transaction: Transaction): Audit | undefined {
   return last?.kind === 'create' && last.object.kind === 'audit' ? last.object : undefined
 }
 
-export type RefusalCode =
-  | 'OUT_OF_SEQUENCE'
-  | 'NOT_FOUND'
-  | ClaimCode
-  | 'RESOURCES_CONFLICT'
-  | 'IN_USE'
-  | 'FEATURE_LEVEL'
-  | 'MALFORMED'
+export type RefusalCode = 'OUT_OF_SEQUENCE' | 'NOT_FOUND' | ClaimCode | 'RESOURCES_CONFLICT' | 'IN_USE' | 'MALFORMED'
 
 export type TransactionResult =
   | { readonly kind: 'applied'; readonly index: number }

@@ -1,6 +1,6 @@
 // The status messages of a missing node that the leader still waits for, either because many nodes are silent at once
-// (manager/dispatcher/eviction-limiter.ts) or after a restore. The message is the only record of that wait. A new field would not work: managers
-// of all versions replace the message when the node returns or goes down, but older ones would not clear such a field.
+// (manager/dispatcher/eviction-limiter.ts) or after a restore. The message is the only record of that wait. A new field would not work: a
+// leader of 0.9.0 replaces the message when the node returns or goes down, but would not clear such a field.
 
 import type { Node } from '../../api/objects.ts'
 import { mayLoseContainers } from '../../api/observe/engine-outage.ts'

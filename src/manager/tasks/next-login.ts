@@ -6,6 +6,7 @@ import type { Service, Task } from '../../api/objects.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { registryOfImage, repositoryOfImage } from '../../api/validation/image-reference.ts'
+import { imageOf } from './service-settings.ts'
 
 const DOCKER_HUB_HOSTS: ReadonlySet<string> = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io'])
 
@@ -67,10 +68,6 @@ function registryOfLogin({ registryAuth, spec }: Service): string {
 
 function registryOf(spec: ServiceSpec): string {
   return registryOfImage(imageOf(spec))
-}
-
-function imageOf(spec: ServiceSpec): string {
-  return spec.TaskTemplate?.ContainerSpec?.Image ?? ''
 }
 
 function isSame(one: string, other: string): boolean {

@@ -37,6 +37,10 @@ export function replicas({ Mode }: ServiceSpec): number {
   return Mode?.Replicated?.Replicas ?? 1
 }
 
+export function imageOf(spec: ServiceSpec | undefined): string {
+  return spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
+}
+
 export interface JobSize {
   readonly maxConcurrent: number
   readonly totalCompletions: number

@@ -1,7 +1,7 @@
 // The rules for the requests to one host and scheme. Used both for the table and for a configuration without it.
 
 import { isDeepStrictEqual } from 'node:util'
-import { olderSite } from '../../api/http/older-site.ts'
+import { basicSite } from '../../api/http/basic-site.ts'
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
 import { blocksClients, type Condition, isGuard } from '../../api/routes/route.ts'
@@ -24,7 +24,7 @@ export const PATH_ENDS = { exact: '', prefix: '*', folder: '/*' } as const
 
 /** The rules of a site for one scheme. For http, an https route becomes a redirect to HTTPS, unless its path also has an http route. */
 export function siteRules(site: Site, scheme: SiteRoute['scheme'], dialect: Dialect): SiteRules {
-  const { routes } = dialect === '2.6' ? olderSite(site) : site
+  const { routes } = dialect === '2.6' ? basicSite(site) : site
   const matchKey = ({ match, path, when }: SiteRoute): string => `${match} ${path} ${JSON.stringify(when)}`
   const plain = new Set(routes.filter((route) => route.scheme === 'http').map(matchKey))
   const hasPlain = (route: SiteRoute): boolean =>

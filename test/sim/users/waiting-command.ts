@@ -1,6 +1,6 @@
 // The command that waits for a service, with the production ServiceWatch on the API's answers.
 
-import { updateWait } from '../../../src/api/convergence/older-texts.ts'
+import { updateWait } from '../../../src/api/convergence/message-facts.ts'
 import { ServiceWatch, type Stage } from '../../../src/api/convergence/service-watch.ts'
 import type { Service } from '../../../src/api/objects.ts'
 import type { NodeJson } from '../../../src/api/responses/docker-json.ts'

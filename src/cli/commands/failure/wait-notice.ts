@@ -1,7 +1,7 @@
 // Tells a user what is wrong while the command goes on waiting. On a terminal, the block stands below the progress and vanishes with its
 // cause. A pipe cannot take a line back, so it learns only of an outage that lasts, and once for each cause.
 
-import { updateWait } from '../../../api/convergence/older-texts.ts'
+import { updateWait } from '../../../api/convergence/message-facts.ts'
 import { isLive } from '../../../api/convergence/slot-state.ts'
 import { lacksCommand } from '../../../api/observe/task-cause.ts'
 import { waitLine } from '../../../api/observe/task-wait.ts'

@@ -2,7 +2,7 @@
 // (--update-monitor). The display has one line for each service, and the final error names the services that failed.
 
 import { hasFailedToStart } from '../../../api/convergence/failed-start.ts'
-import { updateWait } from '../../../api/convergence/older-texts.ts'
+import { updateWait } from '../../../api/convergence/message-facts.ts'
 import {
   failedDependency,
   type Look,

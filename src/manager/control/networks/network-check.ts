@@ -17,7 +17,7 @@ import { MTU_OPTION } from '../../../api/validation/object-checks.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { usesWireguard } from '../../placement/filters.ts'
 import { readdressing } from '../../problems/problem.ts'
-import { find, nameOf } from '../../store/lookup.ts'
+import { find, objectName } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 
 export interface CheckPlan {
@@ -33,7 +33,10 @@ export function planCheck(view: StoreView, term: string): CheckPlan {
   const managers = view.list('node').flatMap((node): ManagerAddress[] => {
     return node.manager ? [{ nodeId: node.id, address: node.manager.address }] : []
   })
-  return { request: { networkIds, managers }, nodes: [...nodes].sort((a, b) => compareText(nameOf(a), nameOf(b))) }
+  return {
+    request: { networkIds, managers },
+    nodes: [...nodes].sort((a, b) => compareText(objectName(a), objectName(b))),
+  }
 }
 
 export interface CheckedNode {
@@ -47,7 +50,7 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
   const problems: string[] = []
   const causes = addressCauses(view, checked)
   for (const { node, answer } of checked) {
-    const from = nameOf(node)
+    const from = objectName(node)
     if ('error' in answer) {
       problems.push(`${from} tested nothing: ${answer.error}${answer.isTimeout ? timeoutHint(view, node) : ''}`)
       const full = fullTableOf(view, node.id)
@@ -57,7 +60,7 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
     problems.push(...(answer.hostProblems ?? []).map((problem) => `on ${from}, ${problem}`))
     const down = (id: string) => view.get('node', id)?.status.state !== 'ready'
     for (const result of answer.results.filter(({ to }) => !down(to))) {
-      const to = nameOf(view.get('node', result.to)!)
+      const to = objectName(view.get('node', result.to)!)
       const network = result.kind === 'network' ? view.get('network', result.networkId) : undefined
       if (network) probes.push(probeJson(result, network, from, to))
       const isRejected = result.kind === 'control' && result.state === 'refused'
@@ -74,7 +77,7 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
   return {
     Nodes: checked.map(({ node, answer }) => ({
       ID: node.id,
-      Hostname: nameOf(node),
+      Hostname: objectName(node),
       Error: 'error' in answer ? answer.error : '',
     })),
     Probes: probes,
@@ -82,7 +85,7 @@ export function checkResult(view: StoreView, checked: readonly CheckedNode[]): N
     Untested: view
       .list('node')
       .filter(({ status }) => status.state !== 'ready')
-      .map(nameOf)
+      .map(objectName)
       .sort(compareText),
   }
 }
@@ -102,11 +105,11 @@ function addressCauses(view: StoreView, checked: readonly CheckedNode[]): Readon
     checked.flatMap(({ node, answer }): readonly (readonly [string, string])[] => {
       if (reached.has(node.id)) return []
       const gone = node.dataPath?.problems.find(({ code }) => code === ADDRESS_GONE)
-      if (gone) return [[node.id, `${nameOf(node)} reports: ${gone.message}`]]
+      if (gone) return [[node.id, `${objectName(node)} reports: ${gone.message}`]]
       const lack = 'error' in answer ? undefined : answer.lacksAddress
       if (!lack) return []
       const { address, others } = lack
-      const has = `${nameOf(node)} announces ${address}, but has ${others.join(', ') || 'no address'}`
+      const has = `${objectName(node)} announces ${address}, but has ${others.join(', ') || 'no address'}`
       const nat = `behind a NAT, ${address} must lead to it and be the source of its packets, with ${encryptsAll ? WIREGUARD_PORTS_TEXT : `UDP ${node.dataPath?.port}`} let through`
       return [
         [
@@ -125,7 +128,7 @@ function fullTableOf(view: StoreView, nodeId: string): string | undefined {
 /** Names an end whose conntrack table is full. That node's line in the result has the remedy. */
 function tableCause(view: StoreView, ends: readonly string[]): string | undefined {
   const id = ends.find((end) => fullTableOf(view, end))
-  return id && `the conntrack table of ${nameOf(view.get('node', id)!)} is full`
+  return id && `the conntrack table of ${objectName(view.get('node', id)!)} is full`
 }
 
 function timeoutHint(view: StoreView, node: Node): string {
@@ -138,7 +141,7 @@ function timeoutHint(view: StoreView, node: Node): string {
 function probeJson(result: ProbeResult, network: Network, from: string, to: string): NetworkProbeJson {
   return {
     NetworkID: network.id,
-    Network: nameOf(network),
+    Network: objectName(network),
     From: from,
     To: to,
     Address: result.address,
@@ -183,7 +186,7 @@ function problemOf(result: ProbeResult, { from, fromId, to, network, view, resul
   }
   if (!network) return ''
   const by = isIP(address) === 6 ? ' by IPv6' : ''
-  const where = `network ${nameOf(network)}: from ${from} to ${to}${by}`
+  const where = `network ${objectName(network)}: from ${from} to ${to}${by}`
   switch (stateOf(result)) {
     case 'loss':
       return `${where} ${sent - answered} of ${sent} packets are lost${cause ? `: ${cause}` : ''}`
@@ -240,7 +243,7 @@ function closedInside(view: StoreView, network: Network, ends: readonly string[]
   const node = ends
     .map((id) => view.get('node', id))
     .find((end) => end?.dataPath?.problems.some(({ code }) => code === TUNNEL_DROPPED))
-  return node && `the firewall of ${nameOf(node)} drops tunnel packets on its links swc-wg*`
+  return node && `the firewall of ${objectName(node)} drops tunnel packets on its links swc-wg*`
 }
 
 function unreachableHint(

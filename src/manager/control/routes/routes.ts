@@ -1,6 +1,6 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
-import { olderOutcome } from '../../../api/http/older-site.ts'
+import { basicOutcome } from '../../../api/http/basic-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -41,7 +41,7 @@ type Verbosity = 'in full' | 'briefly'
 function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readonly RouteJson[] {
   const read = routeReader(view)
   const general = proxyProblems(view, verbosity)
-  const older = olderProxies(view)
+  const basic = basicProxies(view)
   const lost = lostProxies(view)
   const shared = middlewareFinder(view)
   const failing = routeErrors(view)
@@ -51,7 +51,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
     const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
     return routes.entries.map((entry): RouteJson => {
       const { service, route, steps, external, port, tls, problems } = entry
-      const outcome = older && olderOutcome({ when: route.when, steps, tls })
+      const outcome = basic && basicOutcome({ when: route.when, steps, tls })
       const secure = route.scheme === 'https' ? state : undefined
       // If the route restricts access, the warning about proxies on down nodes comes early in `Problems`, because `route ls` shows only the
       // first problem.
@@ -73,7 +73,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
           ...(isGuarded ? lost : []),
           ...(unread.get(service.id) ?? []),
           ...problems,
-          ...(outcome ? [`${routeUrl(route)} ${outcome} ${older}`] : []),
+          ...(outcome ? [`${routeUrl(route)} ${outcome} ${basic}`] : []),
           ...(secure?.problems ?? []),
           ...(overruled.get(entry) ?? []),
           ...read(service.spec).problems.slice(0, MAX_LINES),
@@ -123,7 +123,7 @@ function lostProxies(view: StoreView): readonly string[] {
 }
 
 /** The end of a sentence that says where proxies lack the newer kinds of route steps; undefined if every proxy supports them. */
-function olderProxies(view: StoreView): string | undefined {
+function basicProxies(view: StoreView): string | undefined {
   const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
     report && !report.HasAllSteps ? [Hostname] : [],
   )

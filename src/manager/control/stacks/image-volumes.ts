@@ -6,12 +6,8 @@ import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../../store/types.ts'
-import { isJob } from '../../tasks/service-settings.ts'
+import { imageOf, isJob } from '../../tasks/service-settings.ts'
 import { isRunning } from '../../tasks/slots.ts'
-
-export function imageOf({ TaskTemplate }: ServiceSpec): string {
-  return TaskTemplate?.ContainerSpec?.Image ?? ''
-}
 
 /** The deployed specs that get another image, and may keep data in `VOLUME`s that they do not list. */
 export function specsWithUnlistedVolumes(view: StoreView, wanted: readonly ServiceSpec[]): readonly ServiceSpec[] {

@@ -17,9 +17,9 @@ import { withKept } from '../../../planner/plan-stack.ts'
 import { isPlain } from '../../rbac/rules/mount-rules.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeSuitsService } from '../../tasks/constraint.ts'
-import { isGlobal, isJob, replicas, serviceKind } from '../../tasks/service-settings.ts'
+import { imageOf, isGlobal, isJob, replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isReadyAndActive } from '../../tasks/slots.ts'
-import { imageOf, nodesWithImage } from './image-volumes.ts'
+import { nodesWithImage } from './image-volumes.ts'
 
 /** What a node has, as far as it has answered. */
 export interface NodeFindings {

@@ -102,7 +102,7 @@ export function isRedundant(volume: Volume, answers: Answers): boolean {
 
 /**
  * Whether other data may be deleted because this volume contains the same writes. That is not so for an empty volume, nor for a copy that
- * was set aside as a kept volume: the original is the better one to keep, and an older swarmd advances the copy's state number as if the
+ * was set aside as a kept volume: the original is the better one to keep, and an earlier version may have advanced the copy's state number as if the
  * copy were the original.
  */
 function countsAsBackup({ isEmpty, name, labels }: FoundVolume): boolean {

@@ -5,7 +5,7 @@ import { isAttachment } from '../../../api/object-facts.ts'
 import type { Node, Service, Task } from '../../../api/objects.ts'
 import type { WhyKind } from '../../../api/observe/why.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { nameOf } from '../../store/lookup.ts'
+import { objectName } from '../../store/lookup.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isLive, newest } from '../../tasks/slots.ts'
 
@@ -40,7 +40,7 @@ export function whySubject(view: StoreView, input: string, kind?: WhyKind): WhyS
 /** The matches by name; without any, those by slot; without any, those by the beginning of an id. */
 function candidates(view: StoreView, input: string, kinds: readonly WhyKind[]): readonly WhySubject[] {
   const byName = kinds.flatMap((kind): readonly WhySubject[] =>
-    kind === 'task' ? named(view, input) : view.list(kind).filter((one) => nameOf(one) === input),
+    kind === 'task' ? named(view, input) : view.list(kind).filter((one) => objectName(one) === input),
   )
   if (byName.length > 0) return byName
   const bySlot = kinds.includes('task') ? inSlot(view, input) : []
@@ -50,7 +50,7 @@ function candidates(view: StoreView, input: string, kinds: readonly WhyKind[]): 
 /** Finds a task by its full name, which ends with the task's id. */
 function named(view: StoreView, input: string): readonly Task[] {
   const task = view.get('task', input.slice(input.lastIndexOf('.') + 1))
-  return task && nameOf(task) === input ? [task] : []
+  return task && objectName(task) === input ? [task] : []
 }
 
 function startingWith(view: StoreView, kind: WhyKind, input: string): readonly WhySubject[] {

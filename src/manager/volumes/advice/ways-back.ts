@@ -164,10 +164,10 @@ function needsOf(view: StoreView, group: VolumeGroup, { nodeId }: VolumeCopy): P
   const node = view.get('node', nodeId)!
   const obstacle = targetObstacle(view, group, nodeId, true)
   const isClosed = obstacle !== '' && (node.spec.Availability ?? 'active') !== 'active'
-  if (!isClosed || obstacle !== tasksObstacle(view, group, node, true)) return { before: '', obstacle }
+  if (!isClosed || obstacle !== tasksObstacle(view, group, node)) return { before: '', obstacle }
   return {
     before: `swarmctl node update --availability active ${nodeReference(view, nodeId)}`,
-    obstacle: tasksObstacle(view, group, { ...node, spec: { ...node.spec, Availability: 'active' } }, true),
+    obstacle: tasksObstacle(view, group, { ...node, spec: { ...node.spec, Availability: 'active' } }),
   }
 }
 

@@ -120,9 +120,9 @@ function targetRefusal(
   return tasksRefusal(view, group, node, hasData)
 }
 
-/** Why the tasks that use the volumes cannot all run on the node; empty if they can. */
-export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node: Node, hasData: boolean): string {
-  return refusalText(tasksRefusal(view, volumes, node, hasData))
+/** Why the tasks that use the volumes cannot all run on the node, once it has the data; empty if they can. */
+export function tasksObstacle(view: StoreView, volumes: readonly Volume[], node: Node): string {
+  return refusalText(tasksRefusal(view, volumes, node, true))
 }
 
 function tasksRefusal(

@@ -132,7 +132,7 @@ function isUnusedSpare(spare: Side, parent: Side): boolean {
 
 /**
  * Whether a slot of the `claimed` volume may have used the other, unclaimed volume between the backup and the restore. This happens if the
- * backup did not know the slot, a user gave up the claimed volume, or an older swarmd, which keeps no lineage, recovered it.
+ * backup did not know the slot, a user gave up the claimed volume, or 0.2.0, which stored no lineage, recovered it.
  */
 function mayHaveContinuedOn(view: StoreView, claimed: Side, { volume, lineage }: Side): boolean {
   const history = historyOf(view)

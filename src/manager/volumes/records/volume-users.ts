@@ -194,8 +194,8 @@ export function isLost(view: StoreView, { presence, nodeId }: Volume): boolean {
 }
 
 /**
- * The volume's lineage; undefined if the volume has no stamp. If an older swarmd has reported or moved the volume, the record has no valid
- * lineage, so this derives the one that the node will derive after its upgrade.
+ * The volume's lineage; undefined if the volume has no stamp. If 0.2.0 was the last to report or move the volume, the stored record has no
+ * valid lineage, so this derives the one that the node derives.
  */
 export function lineageOf(volume: Volume): Lineage | undefined {
   const { lineage, stamp, spec } = volume

@@ -141,7 +141,7 @@ function obstacleOn(
 ): string {
   const obstacle = downloadObstacle(view, nodeId) || volumes.map((one) => nameObstacle(view, one, nodeId)).find(Boolean)
   const coming = pending.filter((other) => other.restore.toNodeId === nodeId && other.nodeId !== nodeId)
-  return obstacle || tasksObstacle(view, [...coming, ...volumes], view.get('node', nodeId)!, true)
+  return obstacle || tasksObstacle(view, [...coming, ...volumes], view.get('node', nodeId)!)
 }
 
 /** A restore replaces only its own volume, so another node must have nothing under the name. */

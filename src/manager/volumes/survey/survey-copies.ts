@@ -132,7 +132,7 @@ function ownerOf(view: StoreView, nodeId: string, copy: FoundCopy): Volume | und
     .filter(([, own]) => contains(own, lineage))
     .sort(([a], [b]) => b.slots.length - a.slots.length)
   const owner = descendant?.[0].slots.length && !source?.[0].slots.length ? descendant : (source ?? descendant)
-  // A volume that an older swarmd has installed begins a new line, and keeps the copies that its record lists.
+  // A volume that 0.2.0 has installed begins a new line, and keeps the copies that its record lists.
   return owner?.[0] ?? (related.length === 0 && named && isUsable(named, nodeId, copy) ? named : undefined)
 }
 
@@ -150,7 +150,7 @@ function relatives(view: StoreView, lineage: Lineage): readonly (readonly [Volum
 
 /** Whether the copy may stand in for the volume. A copy from a different line may do so only if the volume's record already lists it. */
 function isUsable(volume: Volume, nodeId: string, copy: FoundCopy): boolean {
-  // Only its generation tells that the copy of an older swarmd has the data that a restore has replaced.
+  // Only its generation tells that a copy that 0.2.0 has stored has the data that a restore has replaced.
   if (!copy.lineage) return copy.generation > (volume.restored?.generation ?? -1)
   return (
     volume.stamp === '' || copy.lineage.line === lineageOf(volume)?.line || listing(volume, nodeId, copy) !== undefined

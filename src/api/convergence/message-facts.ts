@@ -1,5 +1,5 @@
-// The only module that parses message texts. Docker's tasks, and stored ones of earlier releases, have only a message, so each function
-// prefers the typed field and falls back to the text. The patterns match what released programs write: do not update them when our wording
+// The only module that parses message texts. Docker's tasks, and stored ones of earlier releases, have only a message, so a function
+// prefers the typed field, if there is one. The patterns match what released programs write: do not update them when our wording
 // changes.
 
 import type { TaskOrigin, TaskStatus, UpdateProgress } from '../objects.ts'

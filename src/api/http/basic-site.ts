@@ -4,8 +4,8 @@
 import { isGuard, type Step, UNAVAILABLE } from '../routes/route.ts'
 import type { Backend, Site, SiteRoute } from './site.ts'
 
-export function olderSite(site: Site): Site {
-  // An older proxy cannot evaluate conditions, so routes with conditions are dropped, and their requests match a broader route. If a
+export function basicSite(site: Site): Site {
+  // Such a proxy cannot evaluate conditions, so routes with conditions are dropped, and their requests match a broader route. If a
   // dropped route restricts access, the other routes of its service answer 503, so that clients cannot bypass the restriction.
   const exposed = site.routes.filter(
     ({ when, steps }) => when && steps.some((step) => isGuard(step) || step.kind === 'unavailable'),
@@ -15,24 +15,24 @@ export function olderSite(site: Site): Site {
     .map((route): SiteRoute => {
       const isExposed = exposed.some(({ backend }) => backend.serviceId === route.backend.serviceId)
       const isClosed = isExposed || route.backend.tls || route.canary?.backend.tls
-      return { ...route, steps: isClosed ? [UNAVAILABLE] : route.steps.flatMap(olderSteps) }
+      return { ...route, steps: isClosed ? [UNAVAILABLE] : route.steps.flatMap(basicSteps) }
     })
   return { ...site, routes }
 }
 
-/** What an older proxy does with a route, as text for users; undefined if it supports the whole route. */
-export function olderOutcome({
+/** What such a proxy does with a route, as text for users; undefined if it supports the whole route. */
+export function basicOutcome({
   when,
   steps,
   tls,
 }: Pick<SiteRoute, 'when' | 'steps'> & Pick<Backend, 'tls'>): string | undefined {
   if (when) return 'is left out'
-  const changed = steps.filter((step) => olderSteps(step)[0] !== step)
-  if (tls || changed.some((step) => olderSteps(step).length > 0)) return 'answers 503'
+  const changed = steps.filter((step) => basicSteps(step)[0] !== step)
+  if (tls || changed.some((step) => basicSteps(step).length > 0)) return 'answers 503'
   return changed.length > 0 ? 'lacks some options' : undefined
 }
 
-function olderSteps(step: Step): readonly Step[] {
+function basicSteps(step: Step): readonly Step[] {
   switch (step.kind) {
     case 'basic-auth':
       return [step.userHeader || step.weakUsers ? UNAVAILABLE : step]
