@@ -326,8 +326,7 @@ t.test('only the adapter for Docker and stored tasks reads facts from our messag
   t.match("origin?.detail?.startsWith('node ')", READS_MESSAGE)
   t.same(
     source.filter(({ code }) => READS_MESSAGE.test(code)).map(({ path }) => path),
-    // The second one reads the engine's message.
-    ['src/api/convergence/message-facts.ts', 'src/manager/dispatcher/image-sources.ts'],
+    ['src/api/convergence/message-facts.ts'],
   )
 })
 
