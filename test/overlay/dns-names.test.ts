@@ -4,12 +4,7 @@ import assert from 'node:assert/strict'
 import dnsPacket from 'dns-packet'
 import fc from 'fast-check'
 import t from 'tap'
-import type {
-  DataPlaneRecord,
-  OverlayEndpoint,
-  OverlayNetwork,
-  OverlayService,
-} from '../../src/api/networks/data-plane.ts'
+import type { DataPlaneRecord, OverlayEndpoint, OverlayService } from '../../src/api/networks/data-plane.ts'
 import { answerOf, type NameScope } from '../../src/overlay/dns/answer.ts'
 import { nameServersOf } from '../../src/overlay/dns/host-name-servers.ts'
 import {
@@ -25,55 +20,23 @@ import { NameTable } from '../../src/overlay/dns/name-table.ts'
 import { type EngineAttachment, EngineNames, parseLink } from '../../src/overlay/driver/engine-names.ts'
 import { type DesiredChange, DesiredStore } from '../../src/overlay/records/desired-state.ts'
 import * as records from './support/records.ts'
+import { network as aNetwork, endpoint as anEndpoint, service as aService } from './support/records.ts'
 
 fc.configureGlobal({ seed: Number(process.env.SEED ?? 1) })
 
 const network = (id: string, name: string, subnets: readonly string[]): DataPlaneRecord => ({
   kind: 'overlay-network',
-  network: {
-    id,
-    name,
-    vni: 4097,
-    subnets: subnets.map((subnet) => ({ subnet, gateway: '' })),
-    internal: false,
-    encrypted: false,
-    attachable: false,
-    ingress: false,
-    mtu: 0,
-  } satisfies OverlayNetwork,
+  network: aNetwork(id, 4097, { name, subnets: subnets.map((subnet) => ({ subnet, gateway: '' })) }),
 })
 
 const service = (fields: Partial<OverlayService>): DataPlaneRecord => ({
   kind: 'overlay-service',
-  service: {
-    serviceId: 's1',
-    networkId: 'front',
-    name: 'web',
-    aliases: [],
-    virtualIps: [],
-    ports: [],
-    affinity: false,
-    ...fields,
-  },
+  service: aService('s1', 'front', { name: 'web', ...fields }),
 })
 
 const endpoint = (fields: Partial<OverlayEndpoint>): DataPlaneRecord => ({
   kind: 'end-point',
-  endpoint: {
-    taskId: 't1',
-    networkId: 'front',
-    nodeNumber: 1,
-    addresses: ['10.0.1.11'],
-    serviceId: 's1',
-    serviceName: 'web',
-    slot: 1,
-    name: 'web.1.t1',
-    hostname: '',
-    aliases: [],
-    serving: true,
-    encrypted: false,
-    ...fields,
-  },
+  endpoint: anEndpoint('t1', 'front', 1, ['10.0.1.11'], { serviceId: 's1', name: 'web.1.t1', hostname: '', ...fields }),
 })
 
 class World {

@@ -2,7 +2,7 @@
 
 import { createServer } from 'node:net'
 import t from 'tap'
-import type { OverlayEndpoint, OverlayNetwork, Peer } from '../../src/api/networks/data-plane.ts'
+import type { OverlayNetwork, Peer } from '../../src/api/networks/data-plane.ts'
 import { ADDRESS_GONE } from '../../src/api/networks/data-plane.ts'
 import type { ProbeResult } from '../../src/api/networks/network-check.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
@@ -15,53 +15,24 @@ import { probe } from '../../src/overlay/probe/prober.ts'
 import { type DesiredState, EMPTY_STATE, type LocalAttachment } from '../../src/overlay/records/desired-state.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { aCluster, aNetwork, aNode, aTask, statusOf } from '../support/objects.ts'
+import { endpoint as anEndpoint, network as anOverlay, peer as aPeer } from './support/records.ts'
 
 const NAMESPACE = '/run/netns/swarmctl'
 
 function peer(number: number, more: Partial<Peer> = {}): Peer {
-  return {
-    nodeId: `n${number}`,
-    hostname: `n${number}`,
-    number,
-    address: `10.77.0.${number}`,
-    port: 4789,
-    mtu: 1500,
-    encryptionKeys: [],
-    encryptionProblem: '',
-    ...more,
-  }
+  return aPeer(number, `10.77.0.${number}`, { nodeId: `n${number}`, hostname: `n${number}`, ...more })
 }
 
 function network(id: string, vni: number, subnet: string, more: Partial<OverlayNetwork> = {}): OverlayNetwork {
-  return {
-    id,
-    name: id,
-    vni,
-    subnets: [{ subnet, gateway: '' }],
-    internal: false,
-    encrypted: false,
-    attachable: false,
-    ingress: false,
-    mtu: 0,
-    ...more,
-  }
+  return anOverlay(id, vni, { subnets: [{ subnet, gateway: '' }], ...more })
 }
 
 function endpoint(taskId: string, networkId: string, nodeNumber: number, address: string | string[], serving = true) {
-  const made: OverlayEndpoint = {
-    taskId,
-    networkId,
-    nodeNumber,
-    addresses: [address].flat(),
+  const made = anEndpoint(taskId, networkId, nodeNumber, [address].flat(), {
     serviceId: 's',
     serviceName: 's',
-    slot: 1,
-    name: taskId,
-    hostname: taskId,
-    aliases: [],
     serving,
-    encrypted: false,
-  }
+  })
   return [`${taskId}/${networkId}`, made] as const
 }
 

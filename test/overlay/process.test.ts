@@ -35,22 +35,11 @@ import { removeDataPlane } from '../../src/overlay/process/remove.ts'
 import { type DesiredChange, DesiredStore, type Self } from '../../src/overlay/records/desired-state.ts'
 import { StateFile } from '../../src/overlay/records/state-file.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
+import { endpoint as anEndpoint } from './support/records.ts'
 
 const self = { nodeId: 'node1', number: 1, address: '192.0.2.1', dataPathPort: 4789 }
-const endpoint = (taskId: string, address: string): OverlayEndpoint => ({
-  taskId,
-  networkId: 'net',
-  nodeNumber: 2,
-  addresses: [address],
-  serviceId: 's',
-  serviceName: 's',
-  slot: 1,
-  name: taskId,
-  hostname: taskId,
-  aliases: [],
-  serving: true,
-  encrypted: false,
-})
+const endpoint = (taskId: string, address: string): OverlayEndpoint =>
+  anEndpoint(taskId, 'net', 2, [address], { serviceId: 's', serviceName: 's' })
 const set = (revision: number, ...endpoints: OverlayEndpoint[]): DesiredChange => ({
   self,
   revision,

@@ -20,6 +20,7 @@ import { type RuleChange, RuleSet } from '../../src/overlay/rules/rule-set.ts'
 import { flowDeletions, flowListings } from '../../src/overlay/rules/stale-flows.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { NftKernel } from './support/nft-kernel.ts'
+import { network as aNetwork, endpoint as anEndpoint, peer as aPeer, service as aService } from './support/records.ts'
 
 const config = dataPlaneConfig({ dataPathPort: 4789 })
 
@@ -29,54 +30,16 @@ function network(
   subnets: readonly string[],
   more: Partial<OverlayNetwork> = {},
 ): DataPlaneRecord {
-  return {
-    kind: 'overlay-network',
-    network: {
-      id,
-      name: id,
-      vni,
-      subnets: subnets.map((subnet) => ({ subnet, gateway: subnet.replace(/0\/\d+$|\/\d+$/, '1') })),
-      internal: false,
-      encrypted: false,
-      attachable: false,
-      ingress: false,
-      mtu: 0,
-      ...more,
-    },
-  }
+  const ranges = subnets.map((subnet) => ({ subnet, gateway: subnet.replace(/0\/\d+$|\/\d+$/, '1') }))
+  return { kind: 'overlay-network', network: aNetwork(id, vni, { subnets: ranges, ...more }) }
 }
 
 function peer(number: number, more: Partial<Peer> = {}): DataPlaneRecord {
-  return {
-    kind: 'peer',
-    peer: {
-      nodeId: `node${number}`,
-      hostname: '',
-      number,
-      address: `192.0.2.${number}`,
-      port: 4789,
-      mtu: 1500,
-      encryptionKeys: [],
-      encryptionProblem: '',
-      ...more,
-    },
-  }
+  return { kind: 'peer', peer: aPeer(number, `192.0.2.${number}`, { hostname: '', ...more }) }
 }
 
 function service(serviceId: string, networkId: string, more: Partial<OverlayService> = {}): DataPlaneRecord {
-  return {
-    kind: 'overlay-service',
-    service: {
-      serviceId,
-      networkId,
-      name: serviceId,
-      aliases: [],
-      virtualIps: [],
-      ports: [],
-      affinity: false,
-      ...more,
-    },
-  }
+  return { kind: 'overlay-service', service: aService(serviceId, networkId, more) }
 }
 
 function endpoint(
@@ -85,24 +48,8 @@ function endpoint(
   address: string,
   more: Partial<OverlayEndpoint> = {},
 ): DataPlaneRecord {
-  return {
-    kind: 'end-point',
-    endpoint: {
-      taskId,
-      networkId,
-      nodeNumber: 1,
-      addresses: address.split(' '),
-      serviceId: 'web',
-      serviceName: 'web',
-      slot: 1,
-      name: taskId,
-      hostname: taskId,
-      aliases: [],
-      serving: true,
-      encrypted: false,
-      ...more,
-    },
-  }
+  const made = anEndpoint(taskId, networkId, 1, address.split(' '), { serviceId: 'web', ...more })
+  return { kind: 'end-point', endpoint: made }
 }
 
 function local(serial: number, networkId: string, address: string): LocalAttachment {

@@ -10,6 +10,7 @@ import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Agent, type AgentOptions } from '../../src/worker/agent.ts'
+import { endpoint as anEndpoint, peer as aPeer } from '../overlay/support/records.ts'
 import { SimulatedDataPlane } from '../sim/machine/simulated-data-plane.ts'
 import { type Behaviour, SimulatedEngine } from '../sim/machine/simulated-engine.ts'
 import { SimulatedExecutor } from '../sim/machine/simulated-executor.ts'
@@ -71,35 +72,18 @@ function world(options: { readonly behaviour?: (task: Task) => Behaviour } = {})
 
 const peer = (nodeId: string, number: number): Assigned => ({
   kind: 'peer',
-  peer: {
-    nodeId,
-    hostname: nodeId,
-    number,
-    address: `192.0.2.${number}`,
-    port: 4789,
-    mtu: 0,
-    encryptionKeys: [],
-    encryptionProblem: '',
-  },
+  peer: aPeer(number, `192.0.2.${number}`, { nodeId, hostname: nodeId, mtu: 0 }),
 })
 
 const endpoint = (taskId: string, over: Partial<OverlayEndpoint> = {}): Assigned => ({
   kind: 'end-point',
-  endpoint: {
-    taskId,
-    networkId: 'net1',
-    nodeNumber: 2,
-    addresses: ['10.0.1.9'],
+  endpoint: anEndpoint(taskId, 'net1', 2, ['10.0.1.9'], {
     serviceId: 's',
     serviceName: 's',
-    slot: 1,
     name: '',
     hostname: '',
-    aliases: [],
-    serving: true,
-    encrypted: false,
     ...over,
-  },
+  }),
 })
 
 const attached = (facts: TaskFacts, address = '10.0.1.3'): Assigned => ({

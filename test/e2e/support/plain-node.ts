@@ -44,6 +44,7 @@ import {
   flowDeletions,
   flowListings,
 } from '../../../src/overlay/rules/stale-flows.ts'
+import { endpoint as anEndpoint, INGRESS } from '../../overlay/support/records.ts'
 import type { AgentRequest } from './net-agent.ts'
 
 const PORT = 4789
@@ -54,17 +55,7 @@ const SILENCE_MS = 1_500
 
 type Question = Partial<Extract<AgentRequest, { op: 'ask' }>>
 
-export const ingress: OverlayNetwork = {
-  id: 'ingress',
-  name: 'ingress',
-  vni: 4096,
-  subnets: [{ subnet: '100.64.0.0/11', gateway: '100.64.0.1' }],
-  internal: false,
-  encrypted: false,
-  attachable: false,
-  ingress: true,
-  mtu: 0,
-}
+export const ingress = INGRESS
 
 export function overlayNetwork(id: string, vni: number, octet: number, internal = false): OverlayNetwork {
   return {
@@ -84,18 +75,7 @@ export function overlayNetwork(id: string, vni: number, octet: number, internal 
 export function endpoint(
   fields: Partial<OverlayEndpoint> & Pick<OverlayEndpoint, 'taskId' | 'networkId' | 'addresses'>,
 ): OverlayEndpoint {
-  return {
-    nodeNumber: 1,
-    serviceId: '',
-    serviceName: '',
-    slot: 1,
-    name: fields.taskId,
-    hostname: fields.taskId,
-    aliases: [],
-    serving: true,
-    encrypted: false,
-    ...fields,
-  }
+  return anEndpoint(fields.taskId, fields.networkId, 1, fields.addresses, { serviceId: '', serviceName: '', ...fields })
 }
 
 export function service(

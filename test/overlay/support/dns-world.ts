@@ -18,6 +18,7 @@ import {
   type Self,
 } from '../../../src/overlay/records/desired-state.ts'
 import { VirtualClock } from '../../sim/world/virtual-clock.ts'
+import { network } from './records.ts'
 
 interface Reply {
   readonly rcode: string
@@ -38,18 +39,7 @@ const ANSWER_MS = 60_000
 const SWARMD_NET = join(import.meta.dirname, '../../../src/overlay/main.js')
 const overlay = (id: string, subnet: string, fields: { internal?: boolean; ingress?: boolean }): DataPlaneRecord => ({
   kind: 'overlay-network',
-  network: {
-    id,
-    name: id,
-    vni: 4097,
-    subnets: [{ subnet, gateway: '' }],
-    internal: false,
-    encrypted: false,
-    attachable: false,
-    ingress: false,
-    mtu: 0,
-    ...fields,
-  },
+  network: network(id, 4097, { subnets: [{ subnet, gateway: '' }], ...fields }),
 })
 
 const service = (id: string, networkId: string, virtualIps: readonly string[]): DataPlaneRecord => ({
