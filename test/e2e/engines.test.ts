@@ -3,22 +3,18 @@
 
 import { join } from 'node:path'
 import t from 'tap'
-import { Lab } from '../../lab/lab.ts'
-import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
+import { projectRoot } from '../../lab/layout.ts'
 import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 import { Cluster } from './support/cluster.ts'
+import { namedLab } from './support/named-lab.ts'
 import { Registry, trustRegistry } from './support/registry.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 
 const WAIT_MS = 180_000
 const name = 'e2eengines'
-const dir = defaultLabDir(name)
 t.setTimeout(FILE_TIMEOUT_MS)
-t.teardown(() => Lab.down({ name, dir }))
 const engineConfigs = quickOrFull({}, { n2: { 'userns-remap': 'default', 'host-gateway-ip': '192.0.2.7' } })
-const lab = await Lab.up({
-  name,
-  dir,
+const lab = await namedLab(t, name, {
   managers: 1,
   workers: 1,
   engineConfigs,

@@ -4,11 +4,10 @@
 import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
+import { namedLab } from '../e2e/support/named-lab.ts'
 import { tasksOf } from '../e2e/support/workload.ts'
 import { DOCKER_CLIENTS } from '../support/docker-clients.ts'
 
@@ -19,12 +18,10 @@ const FLOOD_FREE_BYTES = 10e9
 const MIB = 2 ** 20
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2ekept'
-const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
-t.teardown(() => Lab.down({ name, dir }))
 const swarmd = { args: [`--metrics-addr=${METRICS}`] }
 const engineConfigs = { n1: { 'storage-driver': 'overlay2', 'log-opts': { 'max-size': '7m' } } }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engineConfigs, swarmd })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, engineConfigs, swarmd })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 const cluster = await Cluster.form(lab)
 const swarmctl = (...words: string[]) => cluster.swarmctl(n1, ...words)
@@ -170,7 +167,7 @@ async function heartbeats(host: LabHost): Promise<ReadonlyMap<string, number>> {
   return new Map([...buckets].map(([, bound = '', count]) => [bound, Number(count)]))
 }
 
-const { bavail, bsize } = statfsSync(dir)
+const { bavail, bsize } = statfsSync(lab.dir)
 const skip = bavail * bsize < FLOOD_FREE_BYTES && 'the disk has less than 10 GB free'
 
 t.test('a flood fills no disk, stalls no node and evicts no other log', { ...LONG, skip }, async (t) => {

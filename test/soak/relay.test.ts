@@ -4,19 +4,15 @@
 
 import { readFileSync } from 'node:fs'
 import t from 'tap'
-import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
+import { namedLab } from '../e2e/support/named-lab.ts'
 import { taskContainers } from '../e2e/support/workload.ts'
 import { sampler } from './support/sampler.ts'
 
 const WAIT_MS = 120_000
-const name = 'e2erelay'
-const dir = defaultLabDir(name)
 t.setTimeout(900_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 3, workers: 1 })
+const lab = await namedLab(t, 'e2erelay', { managers: 3, workers: 1 })
 const cluster = await Cluster.form(lab)
 const [n1, n2, n3, n4] = [lab.host('n1'), lab.host('n2'), lab.host('n3'), lab.host('n4')]
 

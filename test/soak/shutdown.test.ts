@@ -4,10 +4,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
-import { Lab } from '../../lab/lab.ts'
 import type { LabHost } from '../../lab/lab-host.ts'
-import { defaultLabDir } from '../../lab/layout.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
+import { namedLab } from '../e2e/support/named-lab.ts'
 import { ask, startLoad } from '../e2e/support/outside.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
 import { running, type TaskJson, taskContainers, tasksOf, wantedTasks } from '../e2e/support/workload.ts'
@@ -21,11 +20,13 @@ const AWAY_MS = 12_000
 
 const { LIVE_RESTORE, SWARMD, ONLY = '' } = process.env
 const liveRestore = LIVE_RESTORE === '1'
-const name = 'e2eshutdown'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 2, liveRestore, swarmd: SWARMD ? { program: SWARMD } : {} })
+const lab = await namedLab(t, 'e2eshutdown', {
+  managers: 1,
+  workers: 2,
+  liveRestore,
+  swarmd: SWARMD ? { program: SWARMD } : {},
+})
 const cluster = await Cluster.form(lab)
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]
 

@@ -5,10 +5,9 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { shell, VolumeLab, volumeDirectory } from '../../e2e/support/volume-lab.ts'
 import { NEW_RESTIC, startAppendOnlyStore } from '../../support/backup-stores.ts'
 import { sampler } from '../support/sampler.ts'
@@ -24,10 +23,8 @@ for count in range(6000):
     if select.select([sys.stdin], [], [], 0.1)[0]: break`
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2edisk'
-const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const hosts = await Lab.up({ name, dir, managers: 1, workers: 0, images: false })
+const hosts = await namedLab(t, name, { managers: 1, workers: 0, images: false })
 const [n1] = hosts.hosts as [LabHost]
 const { engineData } = n1.paths
 await n1.powerOff()

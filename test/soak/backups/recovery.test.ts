@@ -8,12 +8,12 @@ import { createInterface } from 'node:readline'
 import t from 'tap'
 import { loadImages } from '../../../lab/engine-api.ts'
 import { buildImages, PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
 import { type LabHost, swarmctlProgram } from '../../../lab/lab-host.ts'
-import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
+import { projectRoot } from '../../../lab/layout.ts'
 import { must, type RunResult } from '../../../lab/run.ts'
 import { newAgeKey } from '../../../src/lib/crypto/age-file.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 import { Web } from '../../e2e/support/web.ts'
 import { startS3Store, WITHOUT_S3 } from '../../support/backup-stores.ts'
@@ -65,10 +65,8 @@ if (WITHOUT_S3) {
   process.exit()
 }
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2erecover'
-const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 4, images: false })
+const lab = await namedLab(t, name, { managers: 1, workers: 4, images: false })
 const [n1, n2, n3, n4, n5] = lab.hosts as [LabHost, LabHost, LabHost, LabHost, LabHost]
 const old = [n1, n2, n3]
 const work = join(n1.paths.dir, 'work')

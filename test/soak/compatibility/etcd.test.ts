@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import Docker from 'dockerode'
 import t, { type Test } from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
+import { projectRoot } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { type Inside, insideOf } from '../../e2e/support/inside.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { seconds } from '../support/seconds.ts'
 
 const WAIT_MS = 300_000
@@ -16,10 +16,8 @@ const MEMBERS = ['etcd-1', 'etcd-2', 'etcd-3']
 const STACK_FILE = join(projectRoot, 'compose-examples/etcd.yml')
 
 const name = 'e2eetcd'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 4, images: 'etcd' })
+const lab = await namedLab(t, name, { managers: 1, workers: 4, images: 'etcd' })
 const cluster = await Cluster.form(lab)
 const manager = cluster.manager()
 const written: string[] = []

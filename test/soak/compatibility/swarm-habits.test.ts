@@ -5,22 +5,18 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { fetchFrom, type Inside, insideOf } from '../../e2e/support/inside.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask } from '../../e2e/support/outside.ts'
 import { OUTSIDE_ANSWER, serveNames } from '../networks/outside-names.ts'
 
 const WAIT_MS = 60_000
 const release = process.env.ENGINE ?? 'sid'
-const name = 'e2ehabit'
-const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
-t.teardown(() => Lab.down({ name, dir }))
 const engines = release === 'machine' ? {} : { n1: release }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2ehabit', { managers: 1, workers: 1, engines, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 /** The first three numbers of the addresses on the lab's own network. */

@@ -3,24 +3,22 @@
 // stores Docker's answers on the first host, for the short form in e2e/overlay-dns.
 
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { Target } from '../../../lab/lab-host.ts'
-import { clientAddress, defaultLabDir } from '../../../lab/layout.ts'
+import { clientAddress } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { DIFFERENCES, differingLines, explains, unexplained } from '../../twin/differences.ts'
 import { type Facts, observe, SUBJECTS, type SubjectName, UPSTREAM } from '../../twin/observe.ts'
 import { writeRecording } from '../../twin/recording.ts'
 
 const name = 'e2etwin'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
 const releases = (process.env.ENGINES ?? 'machine,sid').split(',')
 const engines = Object.fromEntries(
   releases.flatMap((one, at) => (one === 'machine' ? [] : [[`n${at + 1}`, one] as const])),
 )
 const config = { dns: [clientAddress(name)], 'dns-search': [UPSTREAM.search], 'dns-opts': [UPSTREAM.option] }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, engineConfigs: { n1: config, n2: config } })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, engines, engineConfigs: { n1: config, n2: config } })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 
 /** The facts on each host. */

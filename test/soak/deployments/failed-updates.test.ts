@@ -4,20 +4,16 @@
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../../lab/https-load.ts'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask, startLoad } from '../../e2e/support/outside.ts'
 import { Web } from '../../e2e/support/web.ts'
 
 const LONG = { timeout: 600_000 }
 const RATE = 10
 
-const name = 'e2efailed'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, images: 'https' })
+const lab = await namedLab(t, 'e2efailed', { managers: 1, workers: 1, images: 'https' })
 const web = new Web(await Cluster.form(lab))
 const addresses = lab.hosts.map(({ address }) => address)
 const swarmctl = (line: string): Promise<string> => web.swarmctl(...line.split(' '))

@@ -4,10 +4,10 @@ import { existsSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { findServer } from '../../../lab/image-sources.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
+import { projectRoot } from '../../../lab/layout.ts'
 import { run } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { mustDocker, Registry, trustRegistry } from '../../e2e/support/registry.ts'
 import { LAB_NAME } from '../../e2e/support/shared-lab.ts'
 import { isShownOutput } from '../../support/tutorial.ts'
@@ -20,10 +20,8 @@ const SOPS_FOLDER = join(projectRoot, '.build/tools/conda/go-sops/bin')
 const QUIET = { code: 0, stdout: /^$/ }
 
 const name = LAB_NAME
-const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 0, engineArgs: trustRegistry(name) })
+const lab = await namedLab(t, name, { managers: 1, workers: 0, engineArgs: trustRegistry(name) })
 const host = lab.host('n1')
 const cluster = await Cluster.form(lab)
 const registry = await Registry.start(lab, 'secret')

@@ -4,9 +4,8 @@
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../../lab/https-load.ts'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { startLoad } from '../../e2e/support/outside.ts'
 import { Web } from '../../e2e/support/web.ts'
 
@@ -15,10 +14,8 @@ const LONG = { timeout: 600_000 }
 const CURL = { answered: 0, refused: 7, waits: 28 } as const
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2egaps'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, images: 'https' })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, images: 'https' })
 const web = new Web(await Cluster.form(lab))
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 const swarmctl = (line: string, ...more: string[]): Promise<string> => web.swarmctl(...line.split(' '), ...more)

@@ -7,22 +7,19 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import { type LabHost, swarmctlProgram } from '../../../lab/lab-host.ts'
-import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
+import { projectRoot } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { startSshServer } from '../../e2e/support/ssh-server.ts'
 
 const WAIT_MS = 120_000
 const SAVES = Number(process.env.SAVES ?? 2)
-const name = 'e2ewatch'
-const dir = defaultLabDir(name)
 
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
 const swarmd = { args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'], env: { DOCKER_CERT_PATH: '/nonexistent' } }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, swarmd, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2ewatch', { managers: 1, workers: 1, swarmd, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const [manager, worker] = lab.hosts as [LabHost, LabHost]
 const folder = mkdtempSync(join(projectRoot, '.build/watch-'))

@@ -3,23 +3,19 @@
 import { cpSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { run } from '../../../lab/run.ts'
 import type { StatusJson } from '../../../src/api/observe/problems.ts'
 import type { NodeJson, TaskJson } from '../../../src/api/responses/docker-json.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 
 const WAIT_MS = 120_000
 const LONG = { timeout: 600_000 }
 
-const name = 'e2ehalf'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 2, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2ehalf', { managers: 1, workers: 2, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const [n1, n2, spare] = lab.hosts as [LabHost, LabHost, LabHost]
 

@@ -3,9 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 import { tasksOf } from '../../e2e/support/workload.ts'
 
@@ -14,11 +13,8 @@ const WAIT_MS = 120_000
 const RESTART_DELAY_NS = 30e9
 const LEAD_MS = 4_000
 
-const name = 'e2ehang'
-const dir = defaultLabDir(name)
 t.setTimeout(600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 0, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2ehang', { managers: 1, workers: 0, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const host = lab.host('n1')
 

@@ -2,11 +2,10 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask } from '../../e2e/support/outside.ts'
 import { settled } from '../../e2e/support/workload.ts'
 import { startWriters, storedSecrets } from '../../e2e/support/writers.ts'
@@ -19,12 +18,9 @@ const seed = Number(process.env.SEED ?? 1)
 const rounds = Number(process.env.ROUNDS ?? 1)
 const random = new SeededRandom(seed)
 
-const name = 'e2esoak'
-const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
 t.comment(`SEED=${seed} ROUNDS=${rounds}`)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 3, workers: 2, liveRestore: true, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2esoak', { managers: 3, workers: 2, liveRestore: true, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const [n1] = lab.managers as [LabHost]
 

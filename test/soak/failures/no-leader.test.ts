@@ -1,10 +1,9 @@
 // A worker whose only manager is gone restarts crashed replicas as the same containers, and the manager keeps them when it returns.
 
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask } from '../../e2e/support/outside.ts'
 import { tasksOf, wantedTasks } from '../../e2e/support/workload.ts'
 
@@ -12,10 +11,8 @@ const WAIT_MS = 180_000
 const PORT = 8080
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2enoleader'
-const dir = defaultLabDir(name)
 t.setTimeout(600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, log: (line) => t.comment(line) })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 

@@ -4,19 +4,16 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { taskContainers } from '../../e2e/support/workload.ts'
 
 /** more than two heartbeat periods */
 const LOAD_SECONDS = 12
 const name = 'e2eoverload'
-const dir = defaultLabDir(name)
 t.setTimeout(600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
+const lab = await namedLab(t, name, { managers: 1, workers: 1 })
 const hosts = [lab.host('n1'), lab.host('n2')] as const
 const [n1, n2] = hosts
 

@@ -5,10 +5,9 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { stateLockPath } from '../../../src/overlay/process/instance.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask, startLoad } from '../../e2e/support/outside.ts'
 import { taskContainers, tasksOf, wantedTasks } from '../../e2e/support/workload.ts'
 
@@ -18,11 +17,8 @@ const REPLICAS = 4
 /** Longer than a restart of swarmd-net takes on a busy machine. */
 const AWAY_MS = 4_000
 
-const name = 'e2ereturn'
-const dir = defaultLabDir(name)
 t.setTimeout(600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2ereturn', { managers: 1, workers: 1, log: (line) => t.comment(line) })
 const cluster = await Cluster.form(lab)
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 

@@ -3,22 +3,18 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SystemClock } from '../../../src/lib/time/clock.ts'
 import { BuiltImageSweep } from '../../../src/worker/docker/built-image-sweep.ts'
 import { EngineClient } from '../../../src/worker/docker/engine-client.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { mustDocker } from '../../e2e/support/registry.ts'
 
 const WAIT_MS = 180_000
-const name = 'e2echores'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
+const lab = await namedLab(t, 'e2echores', { managers: 1, workers: 1 })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const root = n1.paths.swarmdData
 

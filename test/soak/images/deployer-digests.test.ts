@@ -6,22 +6,18 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { findServer } from '../../../lab/image-sources.ts'
-import { Lab } from '../../../lab/lab.ts'
 import { type LabHost, swarmctlProgram } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { makeImage, mustDocker } from '../../e2e/support/registry.ts'
 
 const ADDRESS = '127.0.0.1:5000'
 const DOCKER = 'application/vnd.docker.distribution.manifest'
 const OCI = 'application/vnd.oci.image'
 
-const name = 'e2edigest'
-const dir = defaultLabDir(name)
 t.setTimeout(600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 0 })
+const lab = await namedLab(t, 'e2edigest', { managers: 1, workers: 0 })
 const [host] = lab.hosts as [LabHost]
 const cluster = await Cluster.form(lab)
 await cluster.swarmctl(host, 'user', 'create', 'ci', '--role', 'deployer', '--stack', 'shop')

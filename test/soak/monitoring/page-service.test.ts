@@ -4,19 +4,16 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Locator, Page } from 'playwright-core'
 import t, { type Test } from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Browser, type PageOptions, violations } from '../../support/browser.ts'
 import { startUi } from '../../support/start-ui.ts'
 
 const WAIT_MS = 180_000
 
 const name = 'e2epageservice'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
+const lab = await namedLab(t, name, { managers: 1, workers: 1 })
 const cluster = await Cluster.form(lab)
 const manager = lab.host('n1')
 const connection = ['-H', `unix://${cluster.socket(manager)}`]
@@ -283,7 +280,7 @@ t.test('a dialog shows what a rollback changes, and waits after the changes of o
 
 t.test('the dialog of a stack’s rollback shows the difference from now, and waits after a new release', async (t) => {
   const deploy = async (image: string): Promise<void> => {
-    const file = join(dir, 'mini.json')
+    const file = join(lab.dir, 'mini.json')
     writeFileSync(file, JSON.stringify({ services: { app: { image, deploy: { replicas: 0 } } } }))
     await swarmctl('stack', 'deploy', '--detach=false', '--resolve-image=never', '-c', file, 'mini')
   }

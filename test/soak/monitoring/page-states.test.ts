@@ -5,9 +5,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Locator, Page } from 'playwright-core'
 import t, { type Test } from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Browser, violations } from '../../support/browser.ts'
 import { startUi } from '../../support/start-ui.ts'
 
@@ -26,11 +25,9 @@ services:
 `
 
 const name = 'e2epagestates'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
 const program = process.env.SWARMD
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, ...(program && { swarmd: { program } }) })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, ...(program && { swarmd: { program } }) })
 const cluster = await Cluster.form(lab)
 const [manager, worker] = [lab.host('n1'), lab.host('n2')]
 const connection = ['-H', `unix://${cluster.socket(manager)}`]
@@ -57,8 +54,8 @@ async function confirmAndClose(page: Page): Promise<void> {
     document.querySelector('dialog .dismiss').click()`)
 }
 
-writeFileSync(join(dir, 'ops.yml'), FILE)
-await swarmctl('up', '-d', '--resolve-image', 'never', '-p', 'ops', '-f', join(dir, 'ops.yml'))
+writeFileSync(join(lab.dir, 'ops.yml'), FILE)
+await swarmctl('up', '-d', '--resolve-image', 'never', '-p', 'ops', '-f', join(lab.dir, 'ops.yml'))
 const isLive = async () => /\blive\b/.test(await swarmctl('stack', 'history', 'ops'))
 await cluster.waitFor('the release is live', isLive, WAIT_MS)
 
@@ -131,7 +128,7 @@ t.test('a failure after the dialog was closed is shown until it is dismissed, al
 
 t.test('a file that is chosen again is read again, and is deployed although the dialog closes', async (t) => {
   const page = await open(t, '')
-  const path = join(dir, 'blog.yml')
+  const path = join(lab.dir, 'blog.yml')
   await button(page, 'Deploy a file').click()
   await page.getByRole('textbox', { name: 'Stack' }).fill('blog')
   for (const word of ['one', 'two']) {

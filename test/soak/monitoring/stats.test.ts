@@ -3,10 +3,9 @@
 
 import t from 'tap'
 import { callApi } from '../../../lab/engine-api.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import type { UsageJson, UsageRowJson } from '../../../src/api/observe/usage.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 
 const LONG = { timeout: 600_000 }
 const MIB = 2 ** 20
@@ -19,10 +18,8 @@ interface EngineStats {
 }
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2estats'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1 })
+const lab = await namedLab(t, name, { managers: 1, workers: 1 })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await n2.restartSwarmd({ args: [`--metrics-addr=${METRICS}`] })
 const cluster = await Cluster.form(lab)

@@ -2,24 +2,20 @@
 // program, a VPN client, a stopped engine, shared networks, and peers that wait for each other. ENGINES as in twin.test.ts.
 
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { type Inside, insideOf } from '../../e2e/support/inside.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 
 const WAIT_MS = 180_000
 
-const name = 'e2enames'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
 const releases = (process.env.ENGINES ?? 'machine,sid').split(',')
 const engines = Object.fromEntries(
   releases.flatMap((one, at) => (one === 'machine' ? [] : [[`n${at + 1}`, one] as const])),
 )
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, liveRestore: true })
+const lab = await namedLab(t, 'e2enames', { managers: 1, workers: 1, engines, liveRestore: true })
 const cluster = await Cluster.form(lab)
 const n1 = cluster.manager()
 

@@ -5,12 +5,12 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { clientAddress, defaultLabDir, projectRoot } from '../../../lab/layout.ts'
+import { clientAddress, projectRoot } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
 import { BACKEND_SUFFIX, externalBackend } from '../../../src/api/networks/backend-address.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { insideOf } from '../../e2e/support/inside.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 
 const WAIT_MS = 90_000
 const OPTIONS = { timeout: 600_000 }
@@ -32,22 +32,20 @@ const SERVER = `require('http').createServer(({ socket }, response) => response.
   process.stdin.on('end', process.exit).resume()`
 
 const name = 'e2eextn'
-const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
-t.teardown(() => Lab.down({ name, dir }))
 const engineConfigs = { n1: { dns: [clientAddress(name)] } }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: 'https', engineConfigs })
+const lab = await namedLab(t, name, { managers: 1, workers: 0, images: 'https', engineConfigs })
 const cluster = await Cluster.form(lab)
 const n1 = lab.host('n1')
 const swarmctl = (line: string): Promise<string> => cluster.swarmctl(n1, ...line.split(' '))
-const file = (base: string): string => join(dir, base)
+const file = (base: string): string => join(lab.dir, base)
 
 await must(
   ['bash', join(projectRoot, 'lab/unpack-release.sh'), 'trixie', MUSL, 'usr/bin/ld-musl-config', 'musl', 'musl-dev'],
   { timeoutMs: OPTIONS.timeout },
 )
 writeFileSync(file('print.c'), PRINT_ADDRESS)
-const compile = `cd ${dir}; gcc -o glibc print.c; lib=$(echo ${MUSL}/usr/lib/*-musl)
+const compile = `cd ${lab.dir}; gcc -o glibc print.c; lib=$(echo ${MUSL}/usr/lib/*-musl)
   gcc -o musl -static -nostdinc -nostdlib -isystem ${MUSL}/usr/include/*-musl $lib/crt1.o $lib/crti.o print.c $lib/libc.a -lgcc $lib/crtn.o`
 await must(['bash', '-ec', compile])
 
@@ -56,7 +54,7 @@ const bind = (program: string): string[] => ['env', `LD_LIBRARY_PATH=${libraries
 writeFileSync(file('zone'), `@ 1 SOA ns1 root 1 60 60 600 1\n@ NS ns1\nns1 A ${lab.clientAddress}\ndb CNAME real\n`)
 writeFileSync(
   file('named.conf'),
-  `options { directory "${dir}"; pid-file none; session-keyfile none; listen-on { ${lab.clientAddress}; }; listen-on-v6 { none; };
+  `options { directory "${lab.dir}"; pid-file none; session-keyfile none; listen-on { ${lab.clientAddress}; }; listen-on-v6 { none; };
     recursion no; dnssec-validation no; };
   controls { };
   zone "example.com" { type primary; file "zone"; notify no; allow-update { any; }; };`,

@@ -5,12 +5,12 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { startInHost } from '../../../lab/host-process.ts'
-import { Lab } from '../../../lab/lab.ts'
 import { swarmdProgram } from '../../../lab/lab-host.ts'
-import { defaultLabDir, switchNetns } from '../../../lab/layout.ts'
+import { switchNetns } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from '../../e2e/support/inside.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask } from '../../e2e/support/outside.ts'
 import { FILE_TIMEOUT_MS } from '../../e2e/support/shared-lab.ts'
 import { beside, steady } from '../../e2e/support/steady.ts'
@@ -18,11 +18,9 @@ import { beside, steady } from '../../e2e/support/steady.ts'
 const WAIT_MS = 120_000
 const PORT = 8080
 const name = 'e2elife'
-const dir = defaultLabDir(name)
 t.setTimeout(FILE_TIMEOUT_MS)
-t.teardown(() => Lab.down({ name, dir }))
 const log = (line: string): void => t.comment(line)
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, liveRestore: true, log })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, liveRestore: true, log })
 const cluster = await Cluster.form(lab)
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
@@ -212,7 +210,7 @@ t.test('two nodes in one network namespace share an overlay, and each published 
       ...['--exec-root=/run/swarmd2', '--pidfile=/run/swarmd2.pid', `--swarm-default-advertise-addr=${n2.address}`],
     ],
   })
-  const images = await must(['sh', '-c', `ls -t ${join(dir, '../.build/lab-images')}/base-*.tar | head -1`])
+  const images = await must(['sh', '-c', `ls -t ${join(lab.dir, '../.build/lab-images')}/base-*.tar | head -1`])
   await must(['docker', '-H', `unix://${engineSocket}`, 'load', '-q', '-i', images.trim()], { timeoutMs: WAIT_MS })
   const token = (await cluster.docker(n1, 'swarm', 'join-token', '-q', 'worker')).trim()
   const join2 = ['swarm', 'join', '--listen-addr', '0.0.0.0:2378', '--token', token, `${n1.address}:2377`]

@@ -5,12 +5,11 @@ import { spawn } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import t, { type Test } from 'tap'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import type { ProblemJson, StatusJson } from '../../../src/api/observe/problems.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { insideOf } from '../../e2e/support/inside.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Web } from '../../e2e/support/web.ts'
 
 const WAIT_MS = 180_000
@@ -19,11 +18,8 @@ const STALL_MS = 12_000
 const BIG_BYTES = 20_000
 const SERVER = `p=/tmp/www; mkdir -p $p; hostname > $p/index.html; head -c ${BIG_BYTES} /dev/zero > $p/big; exec httpd -f -p 8080 -h $p`
 
-const name = 'e2epaths'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 2, log: (line) => t.comment(line) })
+const lab = await namedLab(t, 'e2epaths', { managers: 1, workers: 2, log: (line) => t.comment(line) })
 await lab.loadImages('https')
 const cluster = await Cluster.form(lab)
 const [n1, n2, n3] = [lab.host('n1'), lab.host('n2'), lab.host('n3')]

@@ -3,21 +3,19 @@
 // A run takes one of the two hosts for the scenarios (sampler.ts).
 
 import t, { type Test } from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { clientAddress, defaultLabDir } from '../../../lab/layout.ts'
+import { clientAddress } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { ask } from '../../e2e/support/outside.ts'
 import { sampler } from '../support/sampler.ts'
 import { OUTSIDE_ANSWER, serveNames } from './outside-names.ts'
 
 const name = 'e2eplain'
-const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
-t.teardown(() => Lab.down({ name, dir }))
 const engines = { n2: process.env.ENGINE ?? 'sid' }
 const config = { dns: [clientAddress(name)] }
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, engines, engineConfigs: { n1: config, n2: config } })
+const lab = await namedLab(t, name, { managers: 1, workers: 1, engines, engineConfigs: { n1: config, n2: config } })
 const cluster = await Cluster.form(lab)
 
 for (const flags of ['--subnet 10.63.1.0/24 --label keep shared', '--internal --label keep int', '--label keep second'])

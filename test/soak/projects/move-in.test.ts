@@ -2,11 +2,10 @@
 
 import { renameSync } from 'node:fs'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { ComposeInstallation, WITHOUT_COMPOSE } from '../../e2e/support/compose-installation.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Registry, trustRegistry } from '../../e2e/support/registry.ts'
 import { LAB_NAME } from '../../e2e/support/shared-lab.ts'
 import { shell } from '../../e2e/support/volume-lab.ts'
@@ -17,10 +16,8 @@ const FAST = 'stop_grace_period: 1s, deploy: {update_config: {monitor: 1s}}'
 const BOX = `image: busybox, pull_policy: never, ${FAST}`
 
 const name = LAB_NAME
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 2, engineArgs: trustRegistry(name) })
+const lab = await namedLab(t, name, { managers: 1, workers: 2, engineArgs: trustRegistry(name) })
 const [n1, n2, laptop] = lab.hosts as [LabHost, LabHost, LabHost]
 const cluster = await Cluster.form(lab, 'swarmd', (host) => (host === laptop ? 'outside' : host.role))
 const registry = await Registry.start(lab, 'secret')

@@ -5,18 +5,14 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { newHostCertificate, newWebRoot } from '../../../src/manager/http/web-certificates.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Web } from '../../e2e/support/web.ts'
 
-const name = 'e2eoutside'
-const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: 'https', swarmd: false })
+const lab = await namedLab(t, 'e2eoutside', { managers: 1, workers: 0, images: 'https', swarmd: false })
 const n1 = lab.host('n1')
 await n1.exec(['sh', '-c', `rm -f /etc/resolv.conf; echo nameserver ${lab.clientAddress} >/etc/resolv.conf`])
 await n1.startSwarmd()

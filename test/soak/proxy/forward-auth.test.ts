@@ -3,9 +3,8 @@
 import t from 'tap'
 import { fromConda } from '../../../lab/image-sources.ts'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Web } from '../../e2e/support/web.ts'
 import { ANN } from '../../support/htpasswd.ts'
 
@@ -49,11 +48,8 @@ secrets:
   users: { file: users }
 `
 
-const name = 'e2eauth'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, images: 'https' })
+const lab = await namedLab(t, 'e2eauth', { managers: 1, workers: 1, images: 'https' })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 const web = new Web(await Cluster.form(lab))
 await web.set(`image=${PROXY_IMAGE}`, 'traefik-labels=on')

@@ -5,21 +5,17 @@ import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { httpsLoad } from '../../../lab/https-load.ts'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { readCertificate } from '../../../src/lib/crypto/x509.ts'
 import { Browser } from '../../e2e/support/browser.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { Web } from '../../e2e/support/web.ts'
 import { startAcmeServer } from './acme-server.ts'
 
 const CERTIFICATE_SECONDS = 45
 
-const name = 'e2ehttps'
-const dir = defaultLabDir(name)
 t.setTimeout(1_800_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 3, workers: 1, images: 'https' })
+const lab = await namedLab(t, 'e2ehttps', { managers: 3, workers: 1, images: 'https' })
 const cluster = await Cluster.form(lab)
 const web = new Web(cluster)
 const acme = await startAcmeServer(lab, web, lab.host('n4').address, CERTIFICATE_SECONDS)

@@ -5,10 +5,10 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
+import { projectRoot } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { LAB_NAME } from '../../e2e/support/shared-lab.ts'
 import { Web } from '../../e2e/support/web.ts'
 import { blocksOf, GuideReader, prepareHost } from '../support/guide-reader.ts'
@@ -21,11 +21,8 @@ const ACME_SH = join(projectRoot, '.build/tools/acme.sh')
 const RECORD = '_acme-challenge.example.com.'
 const block = blocksOf('docs/guides/wildcards.md')
 
-const name = LAB_NAME
-const dir = defaultLabDir(name)
 t.setTimeout(3_600_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: 'https' })
+const lab = await namedLab(t, LAB_NAME, { managers: 1, workers: 0, images: 'https' })
 const host = lab.host('n1')
 const web = new Web(await Cluster.form(lab))
 const [primary, secondary] = [lab.clientAddress, host.address]

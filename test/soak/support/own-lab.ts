@@ -1,8 +1,8 @@
 // Hosts for one file alone. A shared lab would pass on the file's volumes, mounts and disks to the next one.
 
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
+import type { Lab } from '../../../lab/lab.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { FILE_TIMEOUT_MS, LAB_NAME, type TestFile } from '../../e2e/support/shared-lab.ts'
 
 const HOSTS = 3
@@ -12,11 +12,8 @@ const HOSTS = 3
  * @param workers how many of the last hosts are workers
  */
 export function ownLab(t: TestFile, { workers = 0 } = {}): Promise<Lab> {
-  const name = LAB_NAME
-  const dir = defaultLabDir(name)
   t.setTimeout(FILE_TIMEOUT_MS)
-  t.teardown(() => Lab.down({ name, dir }))
-  return Lab.up({ name, dir, managers: HOSTS - workers, workers, log: (line) => t.comment(line) })
+  return namedLab(t, LAB_NAME, { managers: HOSTS - workers, workers, log: (line) => t.comment(line) })
 }
 
 /** A new cluster on `ownLab`. */

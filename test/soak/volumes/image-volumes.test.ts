@@ -3,21 +3,16 @@
 
 import t from 'tap'
 import { CONTAINERD_STORE } from '../../../lab/engine-releases.ts'
-import { Lab } from '../../../lab/lab.ts'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { ComposeInstallation } from '../../e2e/support/compose-installation.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 import { mustDocker, Registry, trustRegistry } from '../../e2e/support/registry.ts'
 import { LAB_NAME } from '../../e2e/support/shared-lab.ts'
 
 const name = LAB_NAME
-const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({
-  name,
-  dir,
+const lab = await namedLab(t, name, {
   managers: 1,
   workers: 1,
   engineArgs: trustRegistry(name),

@@ -3,10 +3,9 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { Lab } from '../../../lab/lab.ts'
-import { defaultLabDir } from '../../../lab/layout.ts'
 import { SERVICE } from '../../../src/api/settings/services.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
+import { namedLab } from '../../e2e/support/named-lab.ts'
 
 const WAIT_MS = 180_000
 const IMAGE = 'postgres:15-alpine'
@@ -15,11 +14,9 @@ const TRUST = ['-e', 'POSTGRES_HOST_AUTH_METHOD=trust']
 const START_FIRST = ['--update-order', 'start-first']
 
 const name = process.env.SWARMCTL_E2E_NAME ?? 'e2eoneserver'
-const dir = defaultLabDir(name)
 t.setTimeout(1_200_000)
-t.teardown(() => Lab.down({ name, dir }))
-const lab = await Lab.up({ name, dir, managers: 1, workers: 1, log: (line) => t.comment(line) })
-const folders = mkdtempSync(join(dir, 'folders-'))
+const lab = await namedLab(t, name, { managers: 1, workers: 1, log: (line) => t.comment(line) })
+const folders = mkdtempSync(join(lab.dir, 'folders-'))
 t.teardown(() => rmSync(folders, { recursive: true, force: true }))
 await lab.loadImages('compose')
 const cluster = await Cluster.form(lab)
