@@ -44,7 +44,7 @@ export function filledCluster(shape: Shape, size: number): readonly StoreObject[
     nodeAt(at, running.filter(({ nodeId }) => nodeId === `n${at}`).length),
   )
   const released = services.filter(({ spec }) => spec.Labels?.[STACK_LABEL] === RELEASED_STACK)
-  const cluster = aCluster({ meta, featureLevel: OLDEST_LEVEL, volumesStay: true })
+  const cluster = aCluster({ meta, featureLevel: OLDEST_LEVEL })
   return [cluster, ...nodes, ...services, ...ofSlots, ...releaseOf(released)]
 }
 

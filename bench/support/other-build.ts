@@ -17,11 +17,9 @@ export function otherBuild(path: string): Product {
   }
   const found = existing(resolve(path))
   if (!statSync(found).isDirectory()) return { title: TITLE, swarmd: { program: found } }
-  // Up to 0.8.0, the bench had no folders.
-  const older = join(found, 'build/bench/crowd-program.js')
   return {
     title: TITLE,
     swarmd: { program: existing(join(found, 'dist/swarmd.mjs')) },
-    crowdProgram: existsSync(older) ? older : existing(join(found, 'build/bench/managers/crowd-program.js')),
+    crowdProgram: existing(join(found, 'build/bench/managers/crowd-program.js')),
   }
 }

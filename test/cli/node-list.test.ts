@@ -16,16 +16,13 @@ t.test('node ls shows the version of swarmd if a node reports one', async (t) =>
   t.match(await list(), /MANAGER STATUS +ENGINE VERSION\n.* 20\.10\.24\n$/, 'as docker prints it')
   const Engine = { EngineVersion: '28.2.2' }
   cluster.apply([
-    { kind: 'create', object: aNode('w1', { description: { Hostname: 'w1', Engine, SwarmdVersion: '0.2.0' } }) },
+    { kind: 'create', object: aNode('w1', { description: { Hostname: 'w1', Engine, SwarmdVersion: '0.9.0' } }) },
     { kind: 'create', object: aNode('w2', { description: { Hostname: 'w2', Engine } }) },
   ])
-  t.match(await list(), /ENGINE VERSION +SWARMD VERSION\n.* 20\.10\.24 *\n.* 28\.2\.2 +0\.2\.0\n.* 28\.2\.2 *\n$/)
+  t.match(await list(), /ENGINE VERSION +SWARMD VERSION\n.* 20\.10\.24 *\n.* 28\.2\.2 +0\.9\.0\n.* 28\.2\.2 *\n$/)
   t.notMatch(await list('--format', 'json'), 'SwarmdVersion', 'as docker prints it')
   t.match(await list('-q'), /^\S+\nw1\nw2\n$/)
-  t.equal(await list('--format', '{{.Hostname}} {{.SwarmdVersion}}'), 'manager-1 \nw1 0.2.0\nw2 \n')
-  const description = { Hostname: 'w3', Engine, SwarmdVersion: '0.2.0' }
-  cluster.apply([{ kind: 'create', object: aNode('w3', { description, olderLevel: 11 }) }])
-  t.match(await list(), /w3 .* 0\.3\.0\n$/, 'the programs of 0.3.0 report 0.2.0')
+  t.equal(await list('--format', '{{.Hostname}} {{.SwarmdVersion}}'), 'manager-1 \nw1 0.9.0\nw2 \n')
 })
 
 t.test('node ls shows disk pressure in a last column, and keeps the status; info warns', async (t) => {

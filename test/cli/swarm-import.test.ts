@@ -17,9 +17,7 @@ type Test = Pick<typeof t, 'teardown'>
 async function serve(test: Test, Hostname = 'n1', isEngine = false) {
   const { folder, socket, cluster } = await serveSwarm(test)
   const description = { Hostname }
-  const made = cluster.store.cluster()!
   cluster.apply([
-    { kind: 'update', object: { ...made, volumesStay: true }, expectedVersion: made.meta.version },
     { kind: 'create', object: aNode('worker', { spec: { Role: 'worker', Availability: 'active' }, description }) },
   ])
   const environment = { HOME: folder, DOCKER_HOST: isEngine ? await asDockerEngine(test, socket) : `unix://${socket}` }

@@ -98,7 +98,7 @@ t.test('a relay leads only to a known manager, which has to prove who it is', as
   })
 })
 
-t.test('an older manager, and one that cannot reach the leader either, refuse with the reason', async (t) => {
+t.test('a node that relays nothing, and one that cannot reach the leader either, refuse with the reason', async (t) => {
   const { leader, dial } = await setUp(t)
   await t.rejects(dial({ via: (await startManager(t)).at }), { code: 'CONNECTION_REFUSED', message: /does not serve/ })
   await leader.port.close()

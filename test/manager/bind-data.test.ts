@@ -196,7 +196,7 @@ t.test('a writer leaves a dead node at once only for one with the same contents'
     ['nothing written', [EMPTY_FOLDER, 'b', EMPTY_FOLDER], 'n3'],
     ['others', ['a', 'b', EMPTY_FOLDER], ''],
     ['large, or just changed', ['', '', ''], ''],
-    ['old workers', [undefined, undefined, undefined], ''],
+    ['not reported', [undefined, undefined, undefined], ''],
   ]
   for (const [name, digests, place] of cases) {
     const c = await start(spec([BIND]), LOCAL)

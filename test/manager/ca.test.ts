@@ -17,6 +17,7 @@ import { CertificateAuthority } from '../../src/manager/ca/certificate-authority
 import { createCluster, createFirstNode } from '../../src/manager/ca/create-cluster.ts'
 import type { ExternalSigner } from '../../src/manager/ca/external-ca.ts'
 import { type IssueRequest, parseIssueReply, parseIssueRequest } from '../../src/manager/ca/issue-request.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
@@ -55,13 +56,13 @@ function aClusterOfOne(
     random,
     log: silentLog,
   })
-  const cluster = createCluster({ wallMs: Date.now(), random, featureLevel: 1 })
+  const cluster = createCluster({ wallMs: Date.now(), random, featureLevel: OWN_FEATURE_LEVEL })
   const managerKey = createKey()
   const first = createFirstNode({
     cluster,
     requestPem: createRequest({ keyPem: managerKey, subject: { commonName: 'x' } }),
     availability: 'active',
-    manager: { raftId: 'r1', address: '10.0.0.1:2377', featureLevel: 1 },
+    manager: { raftId: 'r1', address: '10.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL },
     address: '10.0.0.1',
     wallMs: Date.now(),
     random,
@@ -311,7 +312,7 @@ t.test('the log of a join contains neither token nor key', async (t) => {
   let lines = ''
   const destination = { write: (line: string) => (lines += line) } as unknown as NodeJS.WritableStream
   const store = new Store()
-  const cluster = createCluster({ wallMs: Date.now(), random, featureLevel: 1 })
+  const cluster = createCluster({ wallMs: Date.now(), random, featureLevel: OWN_FEATURE_LEVEL })
   store.apply(1, Date.now(), [[{ kind: 'create', object: cluster }]])
   const authority = new CertificateAuthority({
     view: store,

@@ -18,7 +18,7 @@ const spec = (Labels: Labels, TaskTemplate: TaskSpec = {}, replicas = 1): Servic
 const on = (node: string): TaskSpec => ({ Placement: { Constraints: [`node.hostname==${node}`] } })
 
 async function start(t: { teardown(action: () => unknown): void }): Promise<SmallCluster> {
-  const cluster = await SmallCluster.start({ cluster: { volumesStay: true } })
+  const cluster = await SmallCluster.start()
   t.teardown(() => cluster.stop())
   return cluster
 }

@@ -22,7 +22,7 @@ const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 
 async function started(t: Test, nodes = 3): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ nodes, cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start({ nodes })
   t.teardown(() => c.stop())
   return c
 }

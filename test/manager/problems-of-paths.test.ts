@@ -9,13 +9,12 @@ import {
   UPSTREAM_DNS_DEAD,
 } from '../../src/api/networks/data-plane.ts'
 import { peerOf } from '../../src/manager/dispatcher/data-plane-records.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { listed, problemsOf } from './support/problem-watch.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 
 async function started(t: Test) {
-  const c = await SmallCluster.start({ nodes: 3, cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start({ nodes: 3 })
   t.teardown(() => c.stop())
   const say = (nodeId: string, report: Partial<DataPlaneReport>) =>
     c.changeNode(nodeId, () => ({ number: Number(nodeId.slice(1)), dataPath: { ...QUIET_REPORT, ...report } }))

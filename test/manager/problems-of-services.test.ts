@@ -4,7 +4,6 @@ import t, { type Test } from 'tap'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { clipped } from '../../src/manager/notify/next-alerts.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { listed, listsDuring, problemsOf, requireKnownCommands } from './support/problem-watch.ts'
 import { after, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
@@ -15,7 +14,7 @@ const NOWHERE = { Placement: { Constraints: ['node.labels.zone==moon'] } }
 const RESTARTS = { RestartPolicy: { Delay: nanos(5_000) } }
 
 async function started(t: Test, spec?: ServiceSpec): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start()
   t.teardown(() => c.stop())
   if (spec) await c.create('web', spec)
   return c

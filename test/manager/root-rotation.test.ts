@@ -22,6 +22,7 @@ import { RootRotation, rotatedCluster, unrotatedNodes } from '../../src/manager/
 import { KeyedLoop } from '../../src/manager/loop/keyed-loop.ts'
 import { TurnBudget } from '../../src/manager/loop/turn-budget.ts'
 import { encodeSwarm } from '../../src/manager/render/render.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import type { Proposer } from '../../src/manager/store/types.ts'
 import { rootDigest } from '../../src/manager/trust/join-token.ts'
@@ -34,7 +35,7 @@ const clock = new SystemClock()
 const random = new SystemRandom()
 const wallMs = Date.now()
 
-const newCluster = (): Cluster => createCluster({ wallMs, random, featureLevel: 3 })
+const newCluster = (): Cluster => createCluster({ wallMs, random, featureLevel: OWN_FEATURE_LEVEL })
 
 /** The cluster after a change of its configuration. @param CAConfig as the API receives it */
 async function changed(

@@ -24,10 +24,10 @@ function service(Name: string, Labels: Labels = {}, Target = 'front'): Service {
   return aService(Name, { spec, httpRole: 'backend' })
 }
 
-async function storeOf(services: readonly Service[], featureLevel = 8) {
+async function storeOf(services: readonly Service[]) {
   const world = await Dispatched.start()
   const { meta } = world.store.cluster()!
-  const object = aCluster({ featureLevel, spec: { Labels: { [`${HTTP}.traefik-labels`]: 'on' } } })
+  const object = aCluster({ spec: { Labels: { [`${HTTP}.traefik-labels`]: 'on' } } })
   await world.write([{ kind: 'update', object, expectedVersion: meta.version }])
   for (const one of services) await world.write([{ kind: 'create', object: one }])
   return world.store

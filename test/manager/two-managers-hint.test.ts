@@ -3,6 +3,7 @@
 import t from 'tap'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { clusterStatus } from '../../src/manager/problems/find-problems.ts'
+import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 
 t.test('exactly two managers get a hint with the way to a third, and no problem', async (t) => {
@@ -12,7 +13,7 @@ t.test('exactly two managers get a hint with the way to a third, and no problem'
     c.changeNode(id, ({ spec }) => ({
       spec: { ...spec, Role },
       role: Role,
-      manager: isMember ? { raftId: id, address: `${id}:2377`, featureLevel: 1 } : undefined,
+      manager: isMember ? { raftId: id, address: `${id}:2377`, featureLevel: OWN_FEATURE_LEVEL } : undefined,
     }))
   const status = (stacks?: readonly string[]) =>
     atOnce(

@@ -182,7 +182,6 @@ export class ApiCluster implements ClusterAccess {
         kind: 'create',
         object: aCluster({
           spec: asked.spec,
-          featureLevel: OWN_FEATURE_LEVEL,
           rootCa: {
             certPem,
             keyPem,

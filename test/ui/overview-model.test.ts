@@ -83,7 +83,7 @@ t.test('a problem of its own outweighs every other state of a service', async (t
   t.equal(word({ Running: 0 }), 'converging')
   t.equal(word({ Running: 0, Desired: 0, Stopped: true, Update: 'updating' }), 'stopped')
   t.equal(word({ Running: 0, Desired: 0, Stopped: false }), 'scaled to 0')
-  t.equal(word({ Running: 0, Desired: 0 }), 'no tasks', 'an older manager does not say why')
+  t.equal(word({ Running: 0, Desired: 0 }), 'no tasks', 'a manager of 0.9.0 does not say why')
   t.equal(word({ Running: 0, Mode: 'job', Stopped: true }), 'stopped')
   t.equal(word({ Running: 0, Completed: 1 }), 'completed')
   t.equal(word({ Running: 0, Desired: 0, Completed: 2, Mode: 'global' }), 'completed')

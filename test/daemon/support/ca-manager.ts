@@ -14,6 +14,7 @@ import { authorizeNode } from '../../../src/manager/ca/authorize.ts'
 import { forwardIssue } from '../../../src/manager/ca/ca-routes.ts'
 import { CertificateAuthority } from '../../../src/manager/ca/certificate-authority.ts'
 import { createCluster, createFirstNode } from '../../../src/manager/ca/create-cluster.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import { StoreMachine } from '../../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../../src/manager/store/store-proposer.ts'
@@ -56,13 +57,13 @@ export async function startCaManager(
 
   async function found(): Promise<Identity> {
     const spec = { CAConfig: { NodeCertExpiry: certExpiryMs * 1e6 } }
-    const cluster = createCluster({ wallMs: clock.wallMs(), random, featureLevel: 1, spec })
+    const cluster = createCluster({ wallMs: clock.wallMs(), random, featureLevel: OWN_FEATURE_LEVEL, spec })
     const keyPem = createKey()
     const { node, certPem } = createFirstNode({
       cluster,
       requestPem: createRequest({ keyPem, subject: { commonName: 'first' } }),
       availability: 'active',
-      manager: { raftId: 'r1', address: '127.0.0.1:2377', featureLevel: 1 },
+      manager: { raftId: 'r1', address: '127.0.0.1:2377', featureLevel: OWN_FEATURE_LEVEL },
       address: '127.0.0.1',
       wallMs: clock.wallMs(),
       random,
