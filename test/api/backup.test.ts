@@ -32,7 +32,7 @@ t.test(
     t.ok(listed.includes('services.jsonl'))
     const { manifest, index, objects: read } = await readBackup(archive)
     t.equal(index, 42)
-    t.match(manifest, { format: 1, clusterId: aCluster().id, index: 42, featureLevel: 1 })
+    t.match(manifest, { format: 1, clusterId: aCluster().id, index: 42, featureLevel: aCluster().featureLevel })
     t.same(
       read.toSorted((a, b) => a.id.localeCompare(b.id)),
       plain(objects.toSorted((a, b) => a.id.localeCompare(b.id))),

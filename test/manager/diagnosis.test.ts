@@ -9,7 +9,6 @@ import { specWarnings } from '../../src/manager/control/services/services.ts'
 import { whyService } from '../../src/manager/control/why/why-service.ts'
 import { Onsets } from '../../src/manager/problems/onsets.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { listed, listsDuring, problemsOf } from './support/problem-watch.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 import { nanos, replicatedSpec, SmallCluster } from './support/small-cluster.ts'
@@ -19,7 +18,7 @@ const RESTARTS = { RestartPolicy: { Delay: nanos(5_000) } }
 const CHECK = { ExitCode: 1, Output: '' }
 
 async function started(t: Test, spec: ServiceSpec): Promise<SmallCluster> {
-  const c = await SmallCluster.start({ cluster: { featureLevel: OWN_FEATURE_LEVEL } })
+  const c = await SmallCluster.start()
   t.teardown(() => c.stop())
   await c.create('web', spec)
   return c

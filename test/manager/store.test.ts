@@ -10,7 +10,6 @@ import { decode, encode } from '../../src/lib/encoding/codec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
 import { decodeEntry, encodeEntry, encodeTransaction } from '../../src/manager/store/entry.ts'
-import { OWN_FEATURE_LEVEL } from '../../src/manager/store/own-level.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { CHECKPOINT_INTERVAL, StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
@@ -569,7 +568,7 @@ t.test('at most 10,000 writes wait and 8 entries are under way; a refused write 
 
 t.test("1,000 writes of clients may still wait when the cluster's own writes fill the queue", async (t) => {
   const { store, proposer } = proposing()
-  create(store, aCluster({ featureLevel: OWN_FEATURE_LEVEL }), aNode('a'))
+  create(store, aCluster(), aNode('a'))
   const check: Transaction = [{ kind: 'check', objectKind: 'node', id: 'a', expectedVersion: 1 }]
   const ofClient = (id: string): Transaction => [
     { kind: 'create', object: aNode(id) },

@@ -40,10 +40,6 @@ export class ClusterCheckers {
     return this.#highestAcknowledged
   }
 
-  hashAt(index: number): string | undefined {
-    return this.#hashes.get(index)
-  }
-
   /** A new cluster continues with one manager's state, so later entries of the others never happened. */
   beginAnew(): void {
     this.#hashes.clear()
