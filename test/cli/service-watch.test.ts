@@ -232,7 +232,7 @@ t.test('the task of a slot is the running one, or else the newest', async (t) =>
 
 t.test('the wait reports an update that keeps a task because its successor has no place', async (t) => {
   const why = 'no suitable node (insufficient resources on 1 node) for the successor of web.1, which keeps running'
-  const more = { UpdateStatus: { State: 'updating', Message: `update waits: ${why}` } } as const
+  const more = { UpdateStatus: { State: 'updating', Message: `update waits: ${why}` }, UpdateWaitsFor: 'node' } as const
   t.match(stageAfter([[], []], { more }), { kind: 'coming', why })
   t.match(stageAfter([[], []], { more }, 60_000), { kind: 'failed', reason: why, next: /service rollback web/ })
 })

@@ -42,7 +42,7 @@ t.test('the switch keeps the former contents, and can be repeated', async (t) =>
   const { parent, folder, kept, folders, download, rows } = start(t)
   await t.rejects(folders.install(id, kept), { code: 'COPY_MISSING' })
   await download()
-  t.same([rows(folder), await folders.downloads()], ['old', [{ id, generations: [] }]])
+  t.same([rows(folder), await folders.downloads()], ['old', [{ id, generations: [], details: [] }]])
   for (let time = 0; time < 2; time++) await folders.install(id, kept)
   await folders.drop(id)
   t.same([rows(folder), rows(kept), readdirSync(parent)], ['new', 'old', ['file', 'shop', 'shop.replaced']])
