@@ -189,6 +189,11 @@ t.test('records follow what the node reports', async (t) => {
   t.throws(() => parseInventory({ volumes: 1 }), { code: 'MALFORMED' })
 })
 
+t.test('the download of a folder on a node of 0.9.0 is listed', async (t) => {
+  const { copies } = parseInventory({ ...inventory(), copies: [{ id: 'restore1', generations: [] }] })
+  t.strictSame(copies, [{ id: 'restore1', generations: [], details: [] }])
+})
+
 t.test('a size that a node reports is kept if it is a number, and is unknown otherwise', async (t) => {
   const { volumes } = parseInventory(inventory({ sizeBytes: 9 }, { sizeBytes: Number.NaN }))
   t.strictSame(

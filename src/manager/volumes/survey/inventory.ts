@@ -45,7 +45,12 @@ function parseVolume(volume: FoundVolume): FoundVolume {
   }
 }
 
-function parseCopies({ id, generations, details }: FoundCopies): FoundCopies {
+/** A node of 0.9.0 lists the download of a folder without `details`. */
+function parseCopies({
+  id,
+  generations,
+  details = [],
+}: Omit<FoundCopies, 'details'> & Partial<FoundCopies>): FoundCopies {
   return {
     id: String(id).slice(0, 64),
     generations: generations.slice(0, MAX_GENERATIONS).map(Number),
