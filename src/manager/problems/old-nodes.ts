@@ -39,6 +39,6 @@ export function oldManagersTexts(view: StoreView, { reachability }: ProblemFacts
   if (names.length === 0) return undefined
   return {
     Cause: `this manager works with no swarmd older than ${OLDEST_VERSION}, and has last seen such a version on ${names.join(', ')}`,
-    Advice: `If those managers are upgraded already, start them. ${TWO_WAYS}`,
+    Advice: `If those managers are upgraded already, start them. If they run ${OLDEST_VERSION} and have no leader, install this version on them too. If they are older: ${TWO_WAYS}`,
   }
 }
