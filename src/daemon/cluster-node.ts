@@ -77,6 +77,8 @@ export interface ClusterNodeOptions extends Machine {
   readonly identityFile: IdentityFile
   readonly membership: Membership
   readonly membershipFile: MembershipFile
+  /** The node is being started by `swarm join`. */
+  readonly isNewcomer: boolean
   /** Called when the machine's addresses have changed. The caller must then replace this node by one with the new addresses. */
   readonly onAddresses: (next: MemberAddresses) => void
 }
@@ -135,8 +137,10 @@ export class ClusterNode {
       ...options,
       identity: this.#identity,
       managers: () => this.managers.filter((manager) => manager.nodeId !== this.nodeId),
-      sessionLeaderId: () => this.#agent.connectedTo?.nodeId,
-      registered: this.registered,
+      sessionLeaderId: () => this.#agent.leader?.nodeId,
+      // Only the session shows that the leader is new enough. An older one would gain a voter that ignores it, and might lose its quorum.
+      // A member that returns does not wait, because it has no session while its engine is down.
+      mayJoin: options.isNewcomer ? this.registered : Promise.resolve(),
       requestRenewal: () => this.#renewer.requestRenewal(),
       onBackupProblem: () => this.#agent.refreshDescription(),
     })

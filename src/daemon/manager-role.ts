@@ -40,8 +40,8 @@ export interface ManagerRoleOptions extends Machine {
   readonly managers: () => readonly ManagerAddress[]
   /** see `PeerFloorOptions` */
   readonly sessionLeaderId: () => string | undefined
-  /** Resolves when a leader has accepted this node's first session. */
-  readonly registered: Promise<void>
+  /** Resolves when this manager may ask to join the consensus. */
+  readonly mayJoin: Promise<void>
   readonly requestRenewal: () => void
   /** called when scheduled backups begin to fail, fail for another reason, or work again */
   readonly onBackupProblem: () => void
@@ -294,9 +294,8 @@ export class ManagerRole {
    *   because they will soon make it a worker again
    */
   async #joinConsensus(local: LocalManager, signal: AbortSignal): Promise<void> {
-    const { registered, log } = this.#options
-    // Only the session shows that the leader is new enough. An older one would gain a voter that ignores it, and might lose its quorum.
-    await unlessAborted(registered, signal)
+    const { mayJoin, log } = this.#options
+    await unlessAborted(mayJoin, signal)
     try {
       await local.member.join(signal)
     } catch (error) {

@@ -322,7 +322,7 @@ export class Swarmd {
     return chooseAddresses({ listen, advertise, dataPath }, defaultAdvertiseAddress, machineAddresses(), managers)
   }
 
-  #newNode(identity: Identity, membership: Membership): ClusterNode {
+  #newNode(identity: Identity, membership: Membership, isNewcomer = false): ClusterNode {
     const node: ClusterNode = new ClusterNode({
       ...this.#options,
       directory: this.#directory,
@@ -330,6 +330,7 @@ export class Swarmd {
       identityFile: this.#identityFile,
       membership,
       membershipFile: this.#membershipFile,
+      isNewcomer,
       onAddresses: (next) => void this.#mutex.run(() => this.#restartAt(node, next)).catch(this.#stop),
     })
     return node
@@ -389,7 +390,7 @@ export class Swarmd {
     try {
       await this.#identityFile.save(identity)
       await this.#membershipFile.write(membership)
-      const node = this.#newNode(identity, membership)
+      const node = this.#newNode(identity, membership, 'role' in how)
       if ('first' in how) await node.managerRole.bootstrap(how.first)
       this.#runner.start(node)
       if ('first' in how)

@@ -234,6 +234,11 @@ export class Agent {
     return current?.via ?? current?.manager
   }
 
+  /** The manager that has accepted the current session. */
+  get leader(): ManagerAddress | undefined {
+    return this.#sessions.current?.manager
+  }
+
   /** See `SessionKeeper.oldLeader`. */
   get oldLeader(): string | undefined {
     return this.#sessions.oldLeader

@@ -265,7 +265,7 @@ export class Daemon {
       dialer: this.#dialer,
       disk: raftDisk,
       managers: () => this.managers.filter(({ nodeId }) => nodeId !== files.nodeId),
-      sessionLeaderId: () => this.connectedTo?.nodeId,
+      sessionLeaderId: () => this.#agent.leader?.nodeId,
       raftConfig,
       clock,
       random,
