@@ -113,6 +113,8 @@ t.test('a comment may be in a code page, but a value may not', async (t) => {
   latin1('latin.env', '# für alle\nA=1\n')
   t.match(await read(`# Größe\n${web('env_file: latin.env').trimEnd()} # schön\n`), { exitCode: 0, stdout: /A: "1"/ })
   isRefused(t, await read(web('user: "a # schön"')), /latin.yml:2:\d+: the text is not UTF-8/)
+  const lineSeparator = Buffer.from('\u2028').toString('latin1')
+  isRefused(t, await read(`x-note: "a${lineSeparator}b"\n${web('user: café')}`), /the text is not UTF-8/)
 })
 
 t.test('a crash prints its error, and no line of the program', async (t) => {

@@ -79,7 +79,8 @@ export function damageInYaml(lines: readonly string[], limits: { readonly nodes:
   try {
     const [root] = parseDocuments(lines.join('\n'), { depth: MAX_DEPTH, nodes: limits.nodes })
     const [first] = root ? damaged(root) : []
-    return first ? firstDamage(lines, first.line) : -1
+    // YAML knows more line ends than `lines`, such as U+2028, so its line may lie behind the damage.
+    return first ? Math.max(firstDamage(lines, first.line), firstDamage(lines)) : -1
   } catch (error) {
     if (error instanceof YamlProblem) return firstDamage(lines)
     throw error
