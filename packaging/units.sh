@@ -26,8 +26,8 @@ restart_swarmd() {
 # This version does not work beside one before 0.9.0. The installed version stands for that of the other nodes, which a worker cannot list.
 refuse_old_cluster() {
   [ -z "${SWARMCTL_FORCE:-}" ] || return 0
-  # apt and rpm leave out the folder of the archive's programs.
-  installed=$(PATH=/usr/local/bin:$PATH swarmd --version 2>/dev/null | sed 's/.* //')
+  # apt and rpm leave out the folder of the archive's programs. It comes last, because npm may have left an old swarmd there.
+  installed=$(PATH=$PATH:/usr/local/bin swarmd --version 2>/dev/null | sed 's/.* //')
   case $installed in 0.[0-8].*) has_other_nodes || return 0 ;; *) return 0 ;; esac
   cat >&2 <<END
 This node runs swarmd $installed in a cluster with other nodes, and the new version works only beside 0.9.0 or later. Nothing was changed.
@@ -42,7 +42,7 @@ END
 
 # A swarmd that is stopped or locked tells nothing, but the data plane's journal names every node. It may also name a removed one.
 has_other_nodes() {
-  case $(PATH=/usr/local/bin:$PATH timeout 20 swarmctl -H unix:///run/swarmd/swarmd.sock info --format '{{.Swarm.LocalNodeState}} {{.Swarm.Nodes}}' 2>/dev/null) in
+  case $(PATH=$PATH:/usr/local/bin timeout 20 swarmctl -H unix:///run/swarmd/swarmd.sock info --format '{{.Swarm.LocalNodeState}} {{.Swarm.Nodes}}' 2>/dev/null) in
     inactive* | 'active 1') return 1 ;;
     'active '[1-9]*) return 0 ;;
   esac
