@@ -15,6 +15,7 @@ const FILE = 'services: {web: {image: x}}'
 const DEPLOY = 'stack deploy -d --resolve-image=never -c - shop'
 const ANSWERS: Readonly<Record<string, object>> = {
   '/info': { Swarm: { ControlAvailable: true } },
+  '/services/web': { ID: 'web', Spec: { Name: 'web', Mode: { Replicated: {} }, TaskTemplate: { ContainerSpec: {} } } },
   '/swarmd/stacks/shop/plan': { FeatureLevel: OLDEST_LEVEL - 1 },
 }
 
@@ -61,10 +62,16 @@ t.test('nothing is deployed to a cluster whose upgrade to 0.9.0 is not finished'
   t.equal(requests.at(-1), 'POST /swarmd/stacks/shop/plan')
 })
 
+t.test('--grep is refused unless the answer confirms the search, whatever the daemon calls itself', async (t) => {
+  const { run } = await daemonOf(t, '0.10.0')
+  t.match(await run('service logs --raw --grep x web'), { exitCode: 1, stdout: /^$/, stderr: /does not know --grep/ })
+})
+
 t.test('a command that needs swarmd says so on a Docker Engine', async (t) => {
   const served = await ServedCluster.start(t)
   const environment = { DOCKER_HOST: await asDockerEngine(t, served.socket) }
-  for (const line of ['user ls', 'notify ls', 'backup ls', 'stats', 'stack history shop', 'port-forward web 80'])
+  const lines = ['user ls', 'notify ls', 'backup ls', 'stats', 'stack history shop', 'port-forward web 80']
+  for (const line of [...lines, 'cluster upgrade'])
     t.match(
       await served.swarmctl(line.split(' '), { environment }),
       { exitCode: 1, stderr: /is a Docker Engine/ },

@@ -101,6 +101,11 @@ export class ApiClient {
     return new CliError(`the daemon at ${this.#host} does not know --as, so nothing was sent: it is no swarmd`)
   }
 
+  /** @throws {DaemonError} if the daemon is a Docker Engine */
+  async requireSwarmd(): Promise<void> {
+    if (isDockerEngine(await this.#server())) throw new NoSwarmdError()
+  }
+
   async #noteOfEngine(): Promise<void> {
     if (this.#isNoted) return
     this.#isNoted = true

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
-import { KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
+import { GREP_HEADER, KEPT_DETAILS, MISSING_HEADER } from '../../../api/logs/log-headers.ts'
 import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { standsForText } from '../../../api/services/external-host.ts'
 import { errorCode } from '../../../lib/errors.ts'
@@ -101,12 +101,13 @@ export async function logs(
   }
 }
 
-/** A Docker Engine would ignore --grep and --until, and send all lines. */
+/** A Docker Engine would ignore --grep and --until, and send all lines. A proxy may replace its header `Server`. */
 function requireHonoured(body: IncomingMessage, flags: Flags): void {
-  const ignored = ['grep', 'until'].find((name) => flags.text(name) !== '')
-  if (!ignored || !isDockerEngine(String(body.headers.server))) return
+  const ignoresGrep = flags.text('grep') !== '' && body.headers[GREP_HEADER] === undefined
+  const ignoresUntil = flags.text('until') !== '' && isDockerEngine(String(body.headers.server))
+  if (!ignoresGrep && !ignoresUntil) return
   body.destroy()
-  throw new CliError(`a Docker Engine does not know --${ignored} for the logs of services`)
+  throw new CliError(`a Docker Engine does not know --${ignoresGrep ? 'grep' : 'until'} for the logs of services`)
 }
 
 export function warnOfMissing({ stderr }: Context, { headers }: IncomingMessage): void {

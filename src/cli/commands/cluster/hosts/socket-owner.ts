@@ -11,7 +11,13 @@ const SOCKET_TOOL = '"$(dirname "$(readlink -f "$(command -v swarmd)")")/docker-
 
 /** Giving the path to swarmd restarts it. @returns who has the path afterwards @throws {HostError} */
 export async function setDockerSocket(shell: HostShell, owner: string): Promise<string> {
-  return (await shell.run(`${SOCKET_TOOL} ${owner}`, { timeoutMs: 300_000 })).trim()
+  // The tool is missing if swarmd comes from npm, or its package is already removed.
+  const without =
+    owner === 'swarmd'
+      ? 'echo "its swarmd has no docker-socket tool: install a package" >&2; exit 1'
+      : 'echo engine; exit'
+  const script = `tool=${SOCKET_TOOL}\n[ -x "$tool" ] || { ${without}; }\n"$tool" ${owner}`
+  return (await shell.run(script, { timeoutMs: 300_000 })).trim()
 }
 
 /** Waits until a restarted swarmd is back in its cluster, and unlocks it if needed. @throws {CliError} */

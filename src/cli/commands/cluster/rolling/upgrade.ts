@@ -38,8 +38,10 @@ async function run(context: Context, flags: Flags): Promise<void> {
   const isUpgrade = !flags.on('rollback') && !flags.on('finish')
   const refuseOld = (nodes: readonly NodeJson[]): void =>
     refuseOldNodes(isUpgrade ? nodes : nodes.filter((node) => node.ManagerStatus && isReady(node)), flags.on('force'))
+  const client = await context.client()
+  await client.requireSwarmd()
   // First, because an older swarmd is asked for nothing else. During an election, `Fleet.read` waits for the list.
-  refuseOld((await (await context.client()).json<NodeJson[]>('GET', '/nodes').catch(ignoreCliError)) ?? [])
+  refuseOld((await client.json<NodeJson[]>('GET', '/nodes').catch(ignoreCliError)) ?? [])
   const fleet = await Fleet.read(context, flags, flags.on('rollback') ? 'rollback' : 'upgrade')
   refuseOld(fleet.state.nodes)
   const pinId = fleet.state.swarm.Spec.Labels?.[PIN_LABEL]
@@ -176,7 +178,7 @@ function keptVersions(fleet: Fleet, pinId: string): Promise<readonly KeptVersion
 function joinedSince(kept: readonly KeptVersion[], upgraded: readonly NodeJson[]): readonly NodeJson[] {
   const versionOf = ({ Description }: NodeJson): string | undefined => Description?.SwarmdVersion
   return kept
-    .filter(({ node, version }) => !version && !upgraded.includes(node))
+    .filter(({ node, version }) => version === '' && !upgraded.includes(node))
     .map(({ node }) => node)
     .filter((node) => upgraded.map(versionOf).includes(versionOf(node)))
 }
