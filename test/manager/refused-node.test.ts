@@ -202,6 +202,16 @@ t.test('a failover that has begun before the refusal is abandoned', async (t) =>
   t.match(waitText(c), WAIT)
 })
 
+t.test('the ways back to a volume begin with the upgrade, and say that the old container still runs', async (t) => {
+  const c = await running(t, spec([DATA]))
+  await refuse(c)
+  await places(c)
+  for (const name of ['db', 'n1']) {
+    t.match(told(c, name), /upgrade swarmd on node n1 to keep all data; its containers still run, so stop them/)
+    t.notMatch(told(c, name), 'start it')
+  }
+})
+
 t.test('a new label lets the service start without its data', async (t) => {
   const c = await running(t, spec([DATA]))
   await refuse(c)

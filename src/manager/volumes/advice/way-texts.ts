@@ -4,6 +4,7 @@ import type { Volume } from '../../../api/objects.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
+import { isRefused } from '../../tasks/refused-node.ts'
 import { takeoverOf } from '../moves/recovery.ts'
 import { emptyHolder } from '../records/found-empty.ts'
 import { isUnheard, unheardNodes } from '../records/history.ts'
@@ -106,7 +107,10 @@ function startEmptyText(view: StoreView, { nodeId }: Volume, command: string): s
 }
 
 function returnText(view: StoreView, volume: Volume, isIdle: boolean): string {
-  if (!view.get('node', volume.nodeId)) return 'let its machine join again to keep all data'
+  const node = view.get('node', volume.nodeId)
+  if (!node) return 'let its machine join again to keep all data'
+  if (isRefused(node))
+    return `upgrade swarmd on node ${distinctNodeName(view, node.id)} to keep all data; its containers still run, so stop them before you choose another way`
   const back = `if node ${distinctNodeName(view, volume.nodeId)} comes back`
   const activate = isIdle ? '' : activationCommand(view, volume)
   return activate
