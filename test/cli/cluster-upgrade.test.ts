@@ -7,6 +7,7 @@ import {
   refuseOldLevel,
   refuseOldNodes,
   refuseOldRollback,
+  refuseOnlyOldNode,
 } from '../../src/cli/commands/cluster/rolling/old-cluster.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { ask } from '../support/api-client.ts'
@@ -42,6 +43,12 @@ t.test('--finish says whether the new features are on', async (t) => {
   t.match((await (await pinnedWith(t, '0.9.0+c6368a69'))('--finish')).stdout, /are on\.\n$/)
 })
 
+t.test('the only node of an older cluster is sent to its package', async (t) => {
+  t.throws(() => refuseOnlyOldNode([node('0.8.0')]), /n2 runs 0\.8\.0.*It is the only node.*by hand/s)
+  t.doesNotThrow(() => refuseOnlyOldNode([node('0.8.0'), node('0.8.0')]))
+  t.doesNotThrow(() => refuseOnlyOldNode([node('0.9.0')]))
+})
+
 t.test('an older worker stops an upgrade, but not the end of the one to 0.9.0', async (t) => {
   const upgrade = await pinnedWith(t, '0.8.0+ce130725')
   for (const flags of [[], ['--dry-run'], ['--force']]) {
@@ -60,7 +67,7 @@ t.test('--force leaves out an older worker that is down, but no such manager', a
     /n2 \(0\.5\.0, down\).*remove it if it is gone for good\. With --force/s,
   )
   t.doesNotThrow(() => refuseOldNodes([worker], true))
-  t.throws(() => refuseOldNodes([manager], true), /gone for good\.$/)
+  t.throws(() => refuseOldNodes([manager], true), /gone for good\. If the managers [^-]*$/)
 })
 
 t.test('a node without a version is of the first release, unless it has never connected', async (t) => {

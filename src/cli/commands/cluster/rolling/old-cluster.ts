@@ -35,7 +35,18 @@ export function refuseOldNodes(nodes: readonly NodeJson[], isForced: boolean): v
   throw refusal(
     `these nodes are older: ${named.join(', ')}`,
     `With swarmctl ${OLDEST_VERSION}, run "${ROLLOUT_COMMANDS.upgrade}" and "${FINISH_COMMAND}".`,
-    old.every(isReady) ? '' : `\nStart a node that is down first, or remove it if it is gone for good.${force}`,
+    old.every(isReady)
+      ? ''
+      : `\nStart a node that is down first, or remove it if it is gone for good.${force} If the managers have this version already, only install it on that node, with SWARMCTL_FORCE=1.`,
+  )
+}
+
+/** The only node of a cluster runs beside no other, but this command cannot ask its old swarmd what it needs to know. @throws {CliError} */
+export function refuseOnlyOldNode([only, another]: readonly NodeJson[]): void {
+  if (!only || another || !runsOldVersion(only)) return
+  throw new CliError(
+    `node ${nodeName(only)} runs ${versionOf(only)}, and this command needs ${OLDEST_VERSION} or later. Nothing was changed.
+It is the only node, so install this version's package there by hand, as with "apt install ./swarmctl_VERSION_amd64.deb".`,
   )
 }
 

@@ -24,7 +24,13 @@ import { choosePackages, type HostPackage, packageFiles, packageFlag } from '../
 import { nodeOf } from './cluster-state.ts'
 import { Fleet, type HostWork, ROLLOUT_FLAGS } from './fleet.ts'
 import * as scripts from './host-scripts.ts'
-import { type KeptVersion, refuseOldLevel, refuseOldNodes, refuseOldRollback } from './old-cluster.ts'
+import {
+  type KeptVersion,
+  refuseOldLevel,
+  refuseOldNodes,
+  refuseOldRollback,
+  refuseOnlyOldNode,
+} from './old-cluster.ts'
 import { WAIT_MS } from './rollout-run.ts'
 
 /** for the new package, its unpacked files, and the old package */
@@ -41,7 +47,9 @@ async function run(context: Context, flags: Flags): Promise<void> {
   const client = await context.client()
   await client.requireSwarmd()
   // First, because an older swarmd is asked for nothing else. During an election, `Fleet.read` waits for the list.
-  refuseOld((await client.json<NodeJson[]>('GET', '/nodes').catch(ignoreCliError)) ?? [])
+  const nodes = (await client.json<NodeJson[]>('GET', '/nodes').catch(ignoreCliError)) ?? []
+  refuseOnlyOldNode(nodes)
+  refuseOld(nodes)
   const fleet = await Fleet.read(context, flags, flags.on('rollback') ? 'rollback' : 'upgrade')
   refuseOld(fleet.state.nodes)
   const pinId = fleet.state.swarm.Spec.Labels?.[PIN_LABEL]
