@@ -114,7 +114,7 @@ const SAMPLES: Readonly<Record<(typeof RELEASES)[number], Sample>> = {
     names: { service: 'glob job shop_a shop_b vol web', secret: 'old_secret shop_s', config: 'old_config' },
     outputs: {
       'exec web.1 -- cat /run/secrets/old_secret /etc/old.conf': /^the old secret\s*the old config/,
-      'swarm inspect': /"io\.swarmctl\.volumes": "stay"/,
+      'info --format {{.Swarm.Cluster.Spec.Labels}}': /io\.swarmctl\.volumes:stay/,
       'volume ls': /\nolddata +n1 +in use /,
       'network inspect enc': /10\.55\.0\.0\/24.*"encrypted"/s,
     },
