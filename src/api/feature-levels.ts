@@ -28,6 +28,16 @@ export const LEVELS = {
   renamedNodes: 18,
   /** A node of 0.9.0 would ignore `volume restore --strip-components`, and restore the folder. */
   strippedFolders: 18,
+  /** A leader of 0.9.0 would start a replica without the data in its folder. */
+  folderData: 18,
+  /** A leader or node of 0.9.0 would not finish the move of a folder. */
+  folderMoves: 18,
+  /** A leader of 0.9.0 would back up only the folders that a label names. */
+  folderBackups: 18,
+  /** A leader of 0.9.0 would spread the replicas of a project's service, each with a volume of its own. */
+  sharedVolumes: 18,
+  /** A leader of 0.9.0 would start a database on a fresh volume of its image. */
+  imageDatabases: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 
