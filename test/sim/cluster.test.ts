@@ -12,6 +12,19 @@ import { simulateCluster } from './cluster-simulation.ts'
 import { SIMULATORS, type Simulator, verdictOf } from './simulators.ts'
 import { ClusterViolation } from './world/cluster-violation.ts'
 
+/** Nodes stay away for so long that the operator removes some. */
+const LONG_OUTAGES: Partial<ClusterProfile> = {
+  managers: 3,
+  workers: 5,
+  calmMs: 4_000,
+  stormMs: 40_000,
+  maxServices: 1,
+  operationEveryMs: 400,
+  nodeOperationShare: 0.8,
+  powerEveryMs: 5_000,
+  downMs: 30_000,
+}
+
 interface Case {
   readonly simulate: Simulator
   /** All of these run. */
@@ -131,9 +144,8 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
     ],
   },
   'a node that was removed during a rotation of the root leaves, and the cluster converges': {
-    simulate: ({ seed }) =>
-      simulateCluster({ seed, profile: { managers: 3, workers: 5, calmMs: 8_000, stormMs: 25_000, maxServices: 4 } }),
-    seeds: [104],
+    simulate: ({ seed }) => simulateCluster({ seed, profile: LONG_OUTAGES }),
+    seeds: [17],
     reaches: ['a removed node has missed a rotation'],
   },
   'a worker with a lost storage still knows the present managers': {
