@@ -15,6 +15,9 @@ if [ ! -d "$kept" ]; then
   mkdir "$kept.new"
   git archive "$commit" | tar -x -C "$kept.new"
   (cd "$kept.new" && npm ci --include=dev --ignore-scripts --no-audit --no-fund && node scripts/bundle.mjs && rm -r node_modules) >&2
+  # Its `cluster upgrade` looks for the hosts' Node.js there, and a lab cannot reach npm.
+  mkdir -p "$kept.new/.build/tools"
+  ln -s ../../../../node "$kept.new/.build/tools/node"
   mv "$kept.new" "$kept"
 fi
 echo "$kept"
