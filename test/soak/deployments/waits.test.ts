@@ -1,4 +1,5 @@
 // Commands that wait for something that will never happen end by themselves, with the reason. Each waits for about 40 s.
+// Runs alone: a service with the most ports takes a manager 0.3 s, which on a busy machine is longer than an election timeout.
 
 import t from 'tap'
 import { LIMITS } from '../../../src/api/limits.ts'
