@@ -50,8 +50,12 @@ export interface VolumeRecord {
   readonly guest?: Pick<VolumeSlot, 'service' | 'stack'> | undefined
   /** Only for the source of a bind mount: the slots that have written there and had to leave. `since` is when they left. */
   readonly leftBy?: readonly VolumeSlot[] | undefined
-  /** Only for the source of a bind mount: set once a database server has had its data there. */
+  /** Only for the source of a bind mount: set once its node has reported contents there. */
+  readonly hadContents?: boolean | undefined
+  /** Like `hadContents`, from 0.9.0 or earlier. It stays until a task has run there whose node notes the folder's disk. */
   readonly hasDatabase?: boolean | undefined
+  /** Only for the source of a bind mount whose node was removed: the last `folderMark` of that node. */
+  readonly lastMark?: string | undefined
   /** Only for a database's folder: the older ones that its server has left and the operator has dismissed, by `folderMark`. */
   readonly outdatedFolders?: readonly string[] | undefined
   /** Only for a database's folder that the operator had moved when its node was removed: the copies with its data, by `folderMark`. */
@@ -137,6 +141,11 @@ export interface VolumeSlot {
   readonly target?: string
   /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
   readonly database?: string
+  /**
+   * Only for the source of a bind mount: the service's constraints when the folder's node last met them all. If the node fails one of
+   * these, the node has changed. If it fails another, a deployment has ruled it out.
+   */
+  readonly constraints?: readonly string[]
   /** The replica's host name, and when the cluster has recorded it (RFC 3339). */
   readonly hostname?: DatedHostname
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */

@@ -98,3 +98,26 @@ export function commonContents(
   const there = isCreated && BindSources?.[path] === 'missing' ? EMPTY_FOLDER : BindContents?.[path]
   return there && there === home.description.BindContents?.[path] ? there : undefined
 }
+
+/** Equal on two nodes if they have the same small contents at the path, or the same large folder. Empty if the node cannot tell. */
+export function folderMark({ description }: Node, path: string): string {
+  return description.LargeFolders?.[path] ?? description.BindContents?.[path] ?? ''
+}
+
+/** Whether a task finds at the source on this node what another node has reported as `mark`. */
+export function hasSameFolder(
+  node: Node,
+  { path, isCreated }: Pick<BindSource, 'path' | 'isCreated'>,
+  mark: string | undefined,
+): boolean {
+  const state = node.description.BindSources?.[path]
+  const here = isCreated && state === 'missing' ? EMPTY_FOLDER : folderMark(node, path)
+  // A network file system with files counts, because the node with the data may serve it.
+  return here !== '' && (here === mark || state === 'network')
+}
+
+/** Whether the node reports something else at the path than files on a disk of its own. */
+export function isSharedPath(node: Node | undefined, path: string): boolean {
+  const state = node?.description.BindSources?.[path]
+  return state === 'network' || state === 'special'
+}

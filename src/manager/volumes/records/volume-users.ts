@@ -12,6 +12,7 @@ import type { VolumeCopy, VolumeSlot } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeSuitsTask } from '../../tasks/constraint.ts'
+import { awaitsFirstUse, needsFolder } from '../../tasks/folder-ties.ts'
 import { labelsOf, mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { serviceKind } from '../../tasks/service-settings.ts'
 import { isDown, isLive, mayRun } from '../../tasks/slots.ts'
@@ -35,8 +36,8 @@ export function recordedStacks({ spec, slots, guest }: Volume): readonly string[
 }
 
 /**
- * The mounts for which the cluster keeps volume records. A bind mount has one only if a label says `stay` or has it backed up, which ties
- * tasks to its data. A named volume always has one, so that `stay` takes effect as soon as it is set.
+ * The mounts that the scheduler claims. A named volume always counts, so that `stay` takes effect as soon as it is set. A bind mount counts
+ * only if it always ties: any other is claimed once a task has started on it (claims/bind-keeper.ts).
  */
 export function trackedMounts(view: StoreView, slot: SlotSpec): readonly DataMount[] {
   if (!slot.spec.ContainerSpec?.Mounts?.length) return []
@@ -51,8 +52,7 @@ export function stays(view: StoreView, serviceId: string, mount: DataMount, volu
   if (standInOf(service) && !mount.isBind) return true
   // A replica that left its folder would begin a second history, and a restore could not tell which one it needs.
   if (storesMount(service, mount)) return true
-  // Whatever its labels say, a service starts on the data that was restored for it.
-  if (volume?.restore || (volume?.restored && volume.usedAt <= volume.restored.at)) return true
+  if (volume && awaitsFirstUse(volume)) return true
   return (
     labelledToStay(mount.isBind, labelsOf(mount, volume), service?.spec.Labels, cluster?.spec.Labels) ?? !mount.isBind
   )
@@ -89,8 +89,16 @@ export function usersOf(view: StoreView, volume: Volume): readonly VolumeUser[] 
     const service = view.byName('service', serviceName)
     if (!service || serviceKind(service.spec) !== 'replicated') return []
     const mount = dataMounts(slotOf(service, slot)).find(({ name }) => name === volume.spec.Name)
-    return mount && stays(view, service.id, mount, volume) ? [{ service, slot, mount }] : []
+    if (mount && stays(view, service.id, mount, volume)) return [{ service, slot, mount }]
+    return isFolder(volume.spec.Name) && needsFolder(view, service, slot, volume)
+      ? [{ service, slot, mount: folderMount(volume) }]
+      : []
   })
+}
+
+/** Stands for the mounts with files in the folder. Their sources may be its parent or its subfolders, or be spelled otherwise. */
+export function folderMount({ spec: { Name } }: Volume): DataMount {
+  return { name: Name, source: Name, storage: 'fixed', isBind: true, writes: true, isPerSlot: false, labels: {} }
 }
 
 /**
