@@ -24,6 +24,23 @@ export interface RepositoryJson {
   readonly Problems: readonly NodeProblemJson[]
   /** the data that no run can store */
   readonly LeftOut: readonly RunVolumeJson[]
+  /** absent in the answer of 0.9.0 */
+  readonly Folders?: readonly FolderJson[]
+}
+
+/** A folder or file of a node that backups include. */
+export interface FolderJson {
+  readonly Node: string
+  readonly Name: string
+  readonly Services: readonly string[]
+  /** whether no label includes it */
+  readonly ByDefault: boolean
+  /** absent if the node has not measured it */
+  readonly SizeBytes?: number
+  /** Set if the node has stopped counting. */
+  readonly IsLowerBound?: true
+  /** Set if it is too large for the default, so that a label has to include or exclude it. */
+  readonly NeedsChoice?: true
 }
 
 /** The answer of `GET /swarmd/backups/password`. The files open only with the user's password. */

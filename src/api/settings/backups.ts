@@ -53,10 +53,10 @@ export const BACKUPS = {
   binds: row({
     label: 'io.swarmctl.backup.binds',
     scopes: ['service'],
-    help: 'whether the backups include the folders that the service writes through bind mounts, or those within these paths',
+    help: 'whether the backups include the folders and files that the service writes through bind mounts, or those within these paths',
     format: BINDS,
-    byDefault: 'false',
-    // A backup pauses all containers that write to the folder, and a recovery replaces it.
+    unset: 'those with data, up to 50 GiB each',
+    // The label lifts the limit on the size, and lets deployers read the snapshots.
     role: 'admin',
   }),
   includesVolume: row({

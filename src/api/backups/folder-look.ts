@@ -1,0 +1,18 @@
+// What a node finds in the source of a bind mount, before backups include it without a label.
+
+/** Above this size, the user has to choose by a label. The lengths of the files count, because restic reads holes too. */
+export const MAX_DEFAULT_BYTES = 50 * 1024 ** 3
+
+export type FolderLook =
+  /** The node stops counting above the limit that it was given. */
+  | { readonly kind: 'data'; readonly sizeBytes: number }
+  /** The folder has no entries, or does not exist. */
+  | { readonly kind: 'empty' }
+  /** The time was over when the node had counted this much. */
+  | { readonly kind: 'unfinished'; readonly sizeBytes: number }
+  /** `unstorable`: no backup may include it. `failed`: the node could not read it. */
+  | { readonly kind: 'unstorable' | 'failed'; readonly reason: string }
+
+export function isTooLarge(look: FolderLook | undefined): boolean {
+  return look?.kind === 'data' && look.sizeBytes > MAX_DEFAULT_BYTES
+}
