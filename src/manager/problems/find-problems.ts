@@ -32,6 +32,7 @@ import { routeSecretProblems } from './route-secrets.ts'
 import { onlyFinishes, serviceWait } from './service-waits.ts'
 import { routeProblems, serviceProblem } from './services.ts'
 import { snapHints } from './snap-hints.ts'
+import { splitHints } from './split-hints.ts'
 import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { taskHints } from './task-hints.ts'
@@ -67,6 +68,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
         ...leftDataHints(view, stacks),
         ...lateWriteHints(view, stacks),
         ...emptyReplicaHints(view, counts),
+        ...splitHints(view, counts),
         ...(stacks
           ? []
           : [

@@ -2,6 +2,7 @@
 
 import type { Rebalance, Service, Task, Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { sharedVolumes } from '../tasks/shared-volumes.ts'
 import { slotsWithData } from '../volumes/claims/seniority.ts'
 import { slotData } from '../volumes/claims/slot-data.ts'
 import { movingGroup } from '../volumes/moves/moving-group.ts'
@@ -26,9 +27,10 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
 }
 
 /**
- * Whether the task must stay on its node because of its data. That is so in three cases:
+ * Whether the task must stay on its node because of its data. That is so in four cases:
  * - It reads a volume that another service writes, so it stays with that writer.
  * - It is the replica with the oldest data. A scale-down keeps this replica, so it must stay with that data.
+ * - It shares a volume with the other replicas of a project's service.
  * - Moving its volumes would take other tasks or their volumes along, which would not balance the nodes.
  */
 export function isHeldByData(view: StoreView, task: Task): boolean {
@@ -39,6 +41,7 @@ export function isHeldByData(view: StoreView, task: Task): boolean {
   const [senior, ...juniors] = slotsWithData(view, service).filter((slot) => isFilled(view, service.id, slot))
   if (senior === task.slot && juniors.length > 0 && mounts.some(({ writes, isPerSlot }) => writes && !isPerSlot))
     return true
+  if (juniors.length > 0 && sharedVolumes(view, service.spec).length > 0) return true
   const carried = carriedVolumes(view, task, '')
   if (carried && movingGroup(view, carried).volumes.length > carried.length) return true
   const users = (carried ?? []).flatMap((volume) => usersOf(view, volume))

@@ -7,7 +7,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { limitText } from '../../lib/time/no-progress.ts'
 import { nextDueMs } from '../cron/due-times.ts'
-import { withEndedRun, withoutTemplate, withRun } from '../cron/run-history.ts'
+import { type RunEnd, withEndedRun, withoutTemplate, withRun } from '../cron/run-history.ts'
 import { scheduleProblem } from '../cron/schedule-checks.ts'
 import { isScheduled, type Schedule, scheduleOf } from '../cron/schedule-of.ts'
 import { settleDueTimes, withoutWaiting, withState } from '../cron/settle-due-times.ts'
@@ -19,7 +19,9 @@ import { isRehearsal } from '../store/is-rehearsal.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { asJob, openRun } from '../tasks/job-runs.ts'
 import { silentJobExtraMs } from '../tasks/silent-job.ts'
-import { hasEnded, isLive } from '../tasks/slots.ts'
+import { hasEnded, isLive, mayRun } from '../tasks/slots.ts'
+import { waitsForVolume } from '../volumes/moves/gathering.ts'
+import { excludedData } from '../volumes/placement/excluded-data.ts'
 import { deployedRun, hasWorkingTask, runResult, silenceEndMs, tasksOfIteration } from './run-result.ts'
 
 /** Wake up at least this often, because timers do not notice when the wall clock is set. */
@@ -58,7 +60,7 @@ export class ScheduleController implements Controller {
     if (next?.kind === 'service') {
       if (concerns(view, next)) yield id
     } else if (old?.kind === 'task' && this.#waiting.has(old.serviceId)) {
-      if (next?.kind !== 'task' || hasEnded(next) || !isLive(next)) yield old.serviceId
+      if (next?.kind !== 'task' || hasEnded(next) || !isLive(next) || waitsForVolume(next)) yield old.serviceId
     } else if (old?.kind === 'node') yield* this.#waiting
     else if (next?.kind === 'cluster') yield* concerned(view)
   }
@@ -175,13 +177,21 @@ function timeLimitMs(view: StoreView, service: Service): number | undefined {
   return limitMs + silentJobExtraMs(tasksOfIteration(view, service, service.jobStatus?.iteration))
 }
 
+/** A scheduled run does not wait for a user: it fails, so that it is reported, and holds up no later run. */
+function exclusionFailure(view: StoreView, service: Service): RunEnd | undefined {
+  const tasks = service.schedule ? tasksOfIteration(view, service, service.jobStatus?.iteration) : []
+  const waiting = tasks.some(mayRun) ? undefined : tasks.find(waitsForVolume)
+  const excluded = waiting && excludedData(view, waiting)
+  return excluded?.needsUser ? { outcome: 'failed', reason: excluded.text } : undefined
+}
+
 function withRunEvaluated(view: StoreView, service: Service, times: Times): Service {
   const { nowMs, reportedMs } = times
   const open = openRun(service)
   if (!open) return service
   if (open.iteration !== service.jobStatus?.iteration)
     return withEndedRun(service, { outcome: 'stopped', reason: 'the job was deployed again' }, nowMs)
-  const result = runResult(view, service, nowMs)
+  const result = runResult(view, service, nowMs) ?? exclusionFailure(view, service)
   if (result) return withEndedRun(service, result, nowMs)
   const { startedMs = nowMs } = open
   const timeoutMs = timeLimitMs(view, service)

@@ -24,7 +24,10 @@ import { followsBindData } from '../../tasks/bind-data.ts'
 import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
+import { neededVolumes } from '../../volumes/claims/needed-volumes.ts'
 import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/claims/stand-in.ts'
+import { excludedData } from '../../volumes/placement/excluded-data.ts'
+import { hasLastingSlot } from '../../volumes/records/volume-users.ts'
 import { hostnameHidesServer } from './one-off-hostname.ts'
 import { nodeOfMounts } from './one-off-node.ts'
 
@@ -124,8 +127,15 @@ function nodeOfLocalData(view: StoreView, service: Service, { slot }: StandsFor)
   if (followsBindData(view, service) && homeOfCommand(view, slotOf(service, slot))) return undefined
   const placed = view.tasksOfSlot(service.id, slot).filter(({ nodeId }) => view.get('node', nodeId))
   const last = newest(placed.filter(isRunning)) ?? newest(placed)
-  // A job follows the service whose directory it binds, and that service may have moved since the job's last run.
-  return last && !sharedBindFilter(view, { ...last, nodeId: '' }) ? last.nodeId : undefined
+  // A job follows the service whose data it mounts, and that service may have moved since the job's last run.
+  const next = last && { ...last, nodeId: '' }
+  const follows = next && (sharedBindFilter(view, next) || followsVolume(view, next))
+  return follows ? undefined : last?.nodeId
+}
+
+function followsVolume(view: StoreView, task: Task): boolean {
+  if (hasLastingSlot(view, task)) return false
+  return neededVolumes(view, task).length > 0 || excludedData(view, task) !== undefined
 }
 
 /** Refuses the command at once, because its task would wait for the volume for as long as the other writer exists. */

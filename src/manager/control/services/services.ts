@@ -32,6 +32,7 @@ import {
   type Writer,
   withStopGrace,
 } from '../../specs/service-changes.ts'
+import { checkSharing } from '../../specs/sharing-checks.ts'
 import { requireWayBack } from '../../specs/way-back.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
@@ -126,6 +127,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       checkExternalRollback(view, next.spec, current)
     }
     checkExternalPod(view, next.spec, current.spec)
+    if (!rollback) checkSharing(wholeView(view), next.spec)
     const timed = withStopGrace(view, current, withoutStop(next, writer.wallMs), request.stopGraceMs)
     const transaction = replacementOf(view, current, withScaleNoted(current, timed))
     id = current.id

@@ -4,8 +4,12 @@ import { isPerTask, writtenMounts } from '../../../api/mounts/data-mounts.ts'
 import { writtenData } from '../../../api/mounts/written-places.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { copySettings, WRITERS_LABEL } from '../../../api/volumes/labels.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
+import { SHARING_ALTERNATIVES, tyingMounts } from '../../specs/sharing-checks.ts'
 import type { StoreView } from '../../store/types.ts'
 import { replicas } from '../../tasks/service-settings.ts'
+import { staysTogether } from '../../tasks/shared-volumes.ts'
 import { isSoleServer, mayShare } from '../../tasks/sole-server.ts'
 import { startsFirst } from '../../tasks/update-run.ts'
 import { tasksReplaced } from './tasks-replaced.ts'
@@ -50,6 +54,10 @@ function overlapWarning(view: StoreView, spec: ServiceSpec): string | undefined 
  * because such a service is likely to be a database.
  */
 function sharingWarning(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  if (staysTogether(wholeView(view), spec)) {
+    const text = togetherText(wholeView(view), spec)
+    return text && text !== (before && togetherText(wholeView(view), before)) ? [text] : []
+  }
   if (before?.Mode?.Replicated?.Replicas !== 1 || replicas(spec) < 2) return []
   const unguarded = unguardedMounts(view, spec).map(({ Source }) => Source)
   const shared = writtenMounts(spec).find(({ source, isPerSlot }) => !isPerSlot && unguarded.includes(source))
@@ -59,6 +67,12 @@ function sharingWarning(view: StoreView, spec: ServiceSpec, before: ServiceSpec 
       ? `replicas of ${spec.Name} that meet on a node have one volume ${shared.source}, and only one database server runs on a directory. {{.Task.Slot}} in the volume's name gives each replica its own`
       : `replicas of ${spec.Name} that meet on a node write to one volume ${shared.source}, also while the node of one is away, which damages most databases. The volume's label ${WRITERS_LABEL}=1 keeps them apart; ${WRITERS_LABEL}=any ends this warning`,
   ]
+}
+
+function togetherText(view: StoreView, spec: ServiceSpec): string | undefined {
+  const names = replicas(spec) > 1 ? tyingMounts(view, spec).map(({ name }) => printable(name)) : []
+  if (names.length === 0) return undefined
+  return `the replicas of ${spec.Name} share the volume${names.length > 1 ? 's' : ''} ${names.join(', ')}, as in Compose, so they all run on one node. ${SHARING_ALTERNATIVES}`
 }
 
 /** The mounts that the service writes to and that have no label for the allowed number of writers. */

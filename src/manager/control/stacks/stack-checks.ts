@@ -15,6 +15,7 @@ import { withReferences } from '../../../planner/plan-stack.ts'
 import { checkIngress } from '../../addresses/port-checks.ts'
 import { checkExternal } from '../../specs/external-checks.ts'
 import { validateServiceRequest, validateServiceSpec } from '../../specs/service-spec.ts'
+import { checkSharing } from '../../specs/sharing-checks.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
 
@@ -33,6 +34,8 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
   const byName = (payloads: WantedStack['Secrets']) => new Map(payloads.map((payload) => [payload.Name, payload]))
   const payloads = { secret: byName(wanted.Secrets), config: byName(wanted.Configs) }
   const specs = new Map(wanted.Services.map((service) => [service.Spec.Name, sentSpec(service)]))
+  const all = [...specs.values()]
+  const keepingScale = new Set(wanted.Services.flatMap(({ Spec, KeepScale }) => (KeepScale ? [Spec.Name] : [])))
   const newNetworks = actions
     .filter(({ Kind, Action }) => Kind === 'network' && Action === 'create')
     .flatMap(({ Name }) => naming('network', Name, () => networkCreateDecoder(networks.get(Name), '')) ?? [])
@@ -49,6 +52,7 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
         checkStart(view, stored, before)
         checkExternal(view, stored, view.byName('service', Name), newNetworks)
         checkIngress(view, spec)
+        checkSharing(view, before && keepingScale.has(Name) ? { ...stored, Mode: before.Mode ?? {} } : stored, all)
       } else if (Action !== 'create' && Action !== 'rotate') return
       else if (Kind === 'network') {
         // The engine creates networks of other drivers, by its own rules.

@@ -15,6 +15,7 @@ import { type Change, type StoreView, updateTo } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
+import { sharesVolume } from '../../tasks/shared-volumes.ts'
 import { mayRun } from '../../tasks/slots.ts'
 import { unheardNodes } from '../records/history.ts'
 import { nodeName, recoveryText, toSecond, volumeReference } from '../records/volume-texts.ts'
@@ -75,7 +76,7 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
   return {
     changes,
     places: changes.flatMap((change) =>
-      'object' in change && change.object.kind === 'volume' ? [placeOf(change.object)] : [],
+      'object' in change && change.object.kind === 'volume' ? placesOf(view, task, change.object) : [],
     ),
     fields: {
       ...(requiredVolumes.length > 0 && { requiredVolumes }),
@@ -96,7 +97,10 @@ export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'cha
     const data = slotData(view, task, mount)
     return mount.writes && !isAdded(task, mount) && data.kind === 'found' ? [data.volumes[0]] : []
   })
-  return { changes: volumes.map((volume) => updateTo(claimedBy(view, task, volume))), places: volumes.map(placeOf) }
+  return {
+    changes: volumes.map((volume) => updateTo(claimedBy(view, task, volume))),
+    places: volumes.flatMap((volume) => placesOf(view, task, volume)),
+  }
 }
 
 /** Whether only a one-off command has the mount, and not the replica that it stands for. */
@@ -133,8 +137,9 @@ function inUseSince({ slots, meta }: Volume): string {
   return slots.toSorted(bySeniority)[0]?.since ?? meta.createdAt
 }
 
-function placeOf({ nodeId, spec }: Volume): string {
-  return `${nodeId}/${spec.Name}`
+/** A replica that shares the volume takes its name on all nodes, so that the next replica sees its claim before it gets a node. */
+function placesOf(view: StoreView, task: Task, { nodeId, spec }: Volume): readonly string[] {
+  return [`${nodeId}/${spec.Name}`, ...(sharesVolume(view, task, spec.Name) ? [`*/${spec.Name}`] : [])]
 }
 
 interface BoundMount {

@@ -3,19 +3,24 @@
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import type { SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import type { Task } from '../../../api/objects.ts'
+import { networkOwnerName } from '../../../api/services/service-labels.ts'
 import { filtersFor, passes } from '../../placement/filters.ts'
 import type { NodeInfo } from '../../placement/node-info.ts'
 import type { CompanionNodes, NodeTest } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { slotOf } from '../../tasks/mount-settings.ts'
+import { replicas } from '../../tasks/service-settings.ts'
+import { staysTogether } from '../../tasks/shared-volumes.ts'
 import { isLive, mayRun } from '../../tasks/slots.ts'
 import { trackedMounts } from '../records/volume-users.ts'
-import { companionsOf, sharedMounts } from './companions.ts'
+import { comingSpec, companionsOf, sharedMounts } from './companions.ts'
 import { neededVolumes, taskOfSlot, volumesOfOthers } from './needed-volumes.ts'
 
 export function companionNodes(view: StoreView, given: Task): CompanionNodes {
   const task = asItsReplica(given)
   const companions = companionsOf(view, task)
-  if (companions.length === 0) {
+  const further = [task, ...companions].flatMap((slot) => furtherReplicas(view, slot))
+  if (companions.length + further.length === 0) {
     // A job that is not tied to data still runs beside it, if it can.
     const volumes = trackedMounts(view, task).map((mount) => volumesOfOthers(view, task, mount))
     const hasAll: NodeTest = ({ node }) =>
@@ -24,14 +29,24 @@ export function companionNodes(view: StoreView, given: Task): CompanionNodes {
   }
   const homes = new Set(companions.flatMap((slot) => homesOf(view, slot)))
   const isHome: NodeTest = ({ node }) => homes.has(node.id)
-  const [admits, hasRoom] = [admitsAll(task, companions), hasRoomForAll(view, [task, ...companions])]
+  const [admits, hasRoom] = [admitsAll(task, companions), hasRoomForAll(view, [task, ...companions, ...further])]
   const all =
     (...tests: readonly NodeTest[]): NodeTest =>
     (info) =>
       tests.every((test) => test(info))
+  // The owner of a pod places its joiners, so its replicas stay together if those of a joiner share a volume.
+  const hasReplica: NodeTest = (info) => info.activeOf(task.serviceId) > 0
+  const joins = (slot: SlotSpec): boolean => networkOwnerName(slot.serviceLabels) === task.serviceName
   return {
     names: companions.flatMap((slot) => sharedMounts(view, slot).map(({ name }) => name)),
-    preferences: [all(isHome, admits, hasRoom), all(admits, hasRoom), all(isHome, admits), admits, isHome],
+    preferences: [
+      ...(further.some(joins) ? [isHome, hasReplica] : []),
+      all(isHome, admits, hasRoom),
+      all(admits, hasRoom),
+      all(isHome, admits),
+      admits,
+      isHome,
+    ],
   }
 }
 
@@ -59,6 +74,14 @@ export function hasRoomForAll(view: StoreView, slots: readonly SlotSpec[]): Node
       coming.reduce((sum, one) => sum + one[key], 0) <= Math.max(0, free)
     return fits('NanoCPUs', freeNanoCpus) && fits('MemoryBytes', freeMemoryBytes)
   }
+}
+
+/** The other replicas of the slot's service, if they must run on its node. */
+function furtherReplicas(view: StoreView, slot: SlotSpec): readonly SlotSpec[] {
+  const spec = comingSpec(view, slot)
+  if (!spec || !staysTogether(view, spec)) return []
+  const numbers = Array.from({ length: replicas(spec) }, (_, at) => at + 1).filter((number) => number !== slot.slot)
+  return numbers.slice(0, replicas(spec) - 1).map((number) => slotOf({ id: slot.serviceId, spec }, number))
 }
 
 /** The nodes of the slot's data or, if it has none, of its task. */

@@ -8,11 +8,12 @@ import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isGlobal, isJob } from '../../tasks/service-settings.ts'
+import { sharesVolume } from '../../tasks/shared-volumes.ts'
 import { isLive } from '../../tasks/slots.ts'
 
 /**
  * The other slots that belong on the node of this one. Only a service's first replica shares a volume with another service, unless the
- * volume is named after the slot. A service that a release has yet to create has an empty `serviceId`.
+ * volume is named after the slot, or all replicas share it. A service that a release has yet to create has an empty `serviceId`.
  */
 export function companionsOf(view: StoreView, slot: SlotSpec): readonly SlotSpec[] {
   const planned = plannedSpecs(view, (slot.standsFor ?? slot).serviceLabels[STACK_LABEL] ?? '')
@@ -33,7 +34,7 @@ function neighboursOf(
 ): readonly SlotSpec[] {
   const isFirst = slot.slot <= firstSlot(view, slot.serviceName) || isJobSlot(view, slot)
   return sharedMounts(view, slot).flatMap(({ name, source, isPerSlot, writes }) => {
-    if (followed.has(name) || !(isFirst || isPerSlot)) return []
+    if (followed.has(name) || !(isFirst || isPerSlot || sharesVolume(view, slot, name))) return []
     followed.add(name)
     const users = specsMounting(view, source, planned).flatMap((spec) => {
       const other = slotIn(view, spec, isPerSlot ? slot.slot : undefined)
@@ -61,6 +62,12 @@ export function sharedMounts(view: StoreView, slot: SlotSpec): readonly DataMoun
     ({ isBind, labels }) =>
       !isBind && (labelledToStay(false, labels, slot.serviceLabels, cluster?.spec.Labels) ?? true),
   )
+}
+
+/** The spec that the slot's service is about to get from a release, or else its present one. */
+export function comingSpec(view: StoreView, slot: SlotSpec): ServiceSpec | undefined {
+  const planned = plannedSpecs(view, (slot.standsFor ?? slot).serviceLabels[STACK_LABEL] ?? '')
+  return planned.get(slot.serviceName) ?? view.byName('service', slot.serviceName)?.spec
 }
 
 /** The specs that the stack's running release is about to write, by service name. */

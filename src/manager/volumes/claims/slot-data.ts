@@ -9,6 +9,7 @@ import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService, replicas } from '../../tasks/service-settings.ts'
+import { sharesVolume } from '../../tasks/shared-volumes.ts'
 import { isLive, newest } from '../../tasks/slots.ts'
 import { isContested } from '../records/lines.ts'
 import {
@@ -25,6 +26,7 @@ import {
   tasksMounting,
   volumeOfSlot,
 } from '../records/volume-users.ts'
+import { replicaVolume, unwrittenVolumes } from './replica-volume.ts'
 import { bySeniority, leftByOthers, leftTo } from './seniority.ts'
 
 export type SlotData =
@@ -76,7 +78,10 @@ export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Vo
 }
 
 function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: readonly Volume[]): SlotData {
+  const shared = replicaVolume(view, task, mount)
+  const ofReplicas = shared.kind === 'joins' ? shared.volume : undefined
   const isFirst =
+    shared.kind === 'first' ||
     mount.isPerSlot ||
     !hasLastingSlot(view, task) ||
     (!namesakes.some((volume) => isOf(volume, task)) && isLowest(view, task))
@@ -89,12 +94,16 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   if (own) return found([own])
   const regained = namesakes.find((volume) => isRegained(view, volume, task))
   if (regained) return found([regained])
-  const free = unclaimed.filter((volume) => admits(view, task, volume) && !isOfOtherReplica(view, task, volume))
+  const free = unclaimed.filter(
+    (volume) => admits(view, task, volume) && (shared.kind === 'first' || !isOfOtherReplica(view, task, volume)),
+  )
   const inherited = leftTo(view, task, mount)
   const isEmpty = inherited?.presence === 'present' && !mayHaveContents(inherited)
-  const left = isFirst && isEmpty && free.some(hasContents) ? undefined : inherited
+  const left = isEmpty && (ofReplicas || (isFirst && free.some(hasContents))) ? undefined : inherited
   const known =
-    claimedByOthers(view, task, mount, namesakes, { isFirst, left, hasOwnData: valid.length > 0 }) ?? written[0]
+    claimedByOthers(view, task, mount, namesakes, { isFirst, left, hasOwnData: valid.length > 0 }) ??
+    written[0] ??
+    ofReplicas
   if (known) {
     const others = known === left ? leftByOthers(view, known) : []
     const rivals = others.filter((volume) => admits(view, task, volume))
@@ -122,11 +131,11 @@ function forWriter(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   return { kind: 'none', preferredNodeId: best.nodeId, passedOver: rest[0] }
 }
 
-/** Whether the task waits for the user if several nodes have data. Several replicas do not, because each may be meant to have its own. */
-function awaitsChoice(view: StoreView, task: Task, { isPerSlot }: DataMount): boolean {
+/** Whether the task waits for the user if several nodes have data. Replicas that may each be meant to have their own do not. */
+function awaitsChoice(view: StoreView, task: Task, { isPerSlot, name }: DataMount): boolean {
   const service = view.get('service', task.serviceId)
   if (!service || !hasLastingSlot(view, task)) return false
-  return isPerSlot || task.standsFor !== undefined || replicas(service.spec) === 1
+  return isPerSlot || task.standsFor !== undefined || replicas(service.spec) === 1 || sharesVolume(view, task, name)
 }
 
 /**
@@ -173,7 +182,8 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   // yet.
   const inUse = claimed.filter(({ presence }, at) => at === 0 || presence !== 'expected').filter(isInUse)
   const written = inUse.length > 0 ? inUse : [...claimed, ...ofJobs.sort(byLastWriter)].slice(0, 1)
-  const [first, ...rest] = written.filter((volume) => admits(view, task, volume))
+  const [first, ...rest] =
+    written.length > 0 ? written.filter((volume) => admits(view, task, volume)) : unwrittenVolumes(view, task, mount)
   if (first) return found([first, ...rest])
   if (written.length > 0) return { kind: 'none', passedOver: written[0] }
   const [largest] = namesakes.filter(({ presence }) => presence === 'present').sort(byLastWriter)

@@ -15,7 +15,8 @@ import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { filtersFor, refusalOf } from '../../placement/filters.ts'
 import { asAssigned, rankNodes } from '../../scheduler/rank-nodes.ts'
 import type { StoreView } from '../../store/types.ts'
-import { isGlobal, serviceKind } from '../../tasks/service-settings.ts'
+import { isGlobal, replicas, serviceKind } from '../../tasks/service-settings.ts'
+import { staysTogether } from '../../tasks/shared-volumes.ts'
 import { unheardText } from '../advice/wait-texts.ts'
 import { nodeObstacle } from '../moves/targets.ts'
 import { unheardNodes } from '../records/history.ts'
@@ -136,16 +137,19 @@ function obstacle(view: StoreView, group: readonly User[], node: Node): string {
   if (nodeObstacle(node)) return nodeObstacle(node)
   const info = nodeInfoOf(node, view)
   const engine = node.description.Engine?.EngineVersion ?? ''
-  for (const { task } of group) {
+  for (const { task, service } of group) {
     const part = task.spec.ContainerSpec?.Mounts?.find(({ VolumeOptions }) => VolumeOptions?.Subpath)
     if (part && Number.parseInt(engine, 10) < SUBPATH_ENGINE)
       return `${part.Target} of ${task.serviceName} is a part of a volume, which needs Docker Engine ${SUBPATH_ENGINE} and not ${engine} (upgrade it, or mount the whole folder)`
     // The deployment replaces the tasks of an existing service, so the room that they take is no obstacle.
     const isNew = !view.byName('service', task.serviceName)
     const filters = filtersFor(task).filter(({ dependsOnTasks }) => isNew || !dependsOnTasks)
-    const refused = refusalOf(filters, info)
-    if (refused) return `${task.serviceName} cannot run there (${refused.detail || refused.reason})`
-    if (isNew) info.put(asAssigned(task, node.id))
+    const count = isNew && staysTogether(view, service.spec) ? Math.max(replicas(service.spec), 1) : 1
+    for (let slot = 1; slot <= count; slot++) {
+      const refused = refusalOf(filters, info)
+      if (refused) return `${task.serviceName} cannot run there (${refused.detail || refused.reason})`
+      if (isNew) info.put(asAssigned({ ...task, id: `${task.id}.${slot}`, slot }, node.id))
+    }
   }
   return ''
 }

@@ -34,6 +34,7 @@ import {
   volumeOfSlot,
 } from '../records/volume-users.ts'
 import { isRestoring, type Restoring } from '../restores/restores.ts'
+import { excludedData } from './excluded-data.ts'
 
 interface Tie {
   readonly volume: Volume
@@ -48,10 +49,12 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const task = asItsReplica(given)
   const mounts = trackedMounts(view, task)
   const folders = restoredFolders(view, task)
-  if (mounts.length + folders.length === 0) return undefined
+  const excluded = excludedData(view, given)
+  if (mounts.length + folders.length === 0 && !excluded) return undefined
   const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...folders.flatMap(closedNodes)])
   const ties: Tie[] = []
-  let [preferredNodeId, waitText]: (string | undefined)[] = []
+  let preferredNodeId: string | undefined
+  let waitText = excluded?.text
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)

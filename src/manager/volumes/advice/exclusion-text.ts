@@ -1,0 +1,84 @@
+// Says that a task's constraints keep it from its data (placement/excluded-data.ts), and which commands go on. Pure.
+
+import type { SlotSpec } from '../../../api/mounts/data-mounts.ts'
+import type { Task, Volume } from '../../../api/objects.ts'
+import { projectCommand } from '../../../api/projects/project-command.ts'
+import { isRunService, ownerOfRunService } from '../../../api/projects/run-service.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
+import type { StoreView } from '../../store/types.ts'
+import { nodeMeets, nodeSuitsTask, type StoredConstraint, taskConstraints } from '../../tasks/constraint.ts'
+import { moveObstacle, unpinnedWriterObstacle } from '../moves/targets.ts'
+import { distinctNodeName, nodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
+import { groupOf } from '../records/volume-users.ts'
+
+export interface Exclusion {
+  readonly name: string
+  /** those with the data; empty if `writer` has yet to create the volume */
+  readonly volumes: readonly Volume[]
+  readonly writer?: SlotSpec
+}
+
+/**
+ * @param spec of the service that the task belongs to, or stands in for
+ * @param isComing whether one of the volumes is moving to a node that suits the task
+ */
+export function exclusionText(
+  view: StoreView,
+  task: Task,
+  spec: ServiceSpec,
+  { name, volumes, writer }: Exclusion,
+  isComing: boolean,
+): string {
+  const target = isComing && volumes.find(({ move }) => move)?.move?.toNodeId
+  if (target) return `waiting for the volume ${name} to move to node ${nodeName(view, target)}`
+  const [volume] = volumes
+  const home = volume
+    ? view.get('node', volume.nodeId)
+    : view.list('node').find((node) => writer && nodeSuitsTask(node, writer))
+  const unmet = taskConstraints(task).filter((constraint) => home && !nodeMeets(home, [constraint]))
+  const place = volume
+    ? `is on node ${distinctNodeName(view, volume.nodeId)}`
+    : 'its writer is about to create on another node'
+  const cause = `waiting for the volume ${name}, which ${place}: the constraint ${unmet.map(({ text }) => text).join(' and ')} excludes that node`
+  return [cause, ...moveAdvice(view, task, volumes), ...specAdvice(task, spec, unmet)].join('; ')
+}
+
+function moveAdvice(view: StoreView, task: Task, volumes: readonly Volume[]): readonly string[] {
+  const nodes = view
+    .list('node')
+    .filter((node) => nodeSuitsTask(node, task))
+    .sort((a, b) => compareText(a.id, b.id))
+  for (const volume of volumes) {
+    const group = groupOf(view, volume)
+    const isMovable = !volume.move && !unpinnedWriterObstacle(view, group)
+    const node = isMovable && nodes.find(({ id }) => !moveObstacle(view, group, id))
+    if (node)
+      return [
+        `\`swarmctl volume move ${volumeReference(view, volume)} ${nodeReference(view, node.id)}\` brings the data to a node that suits`,
+      ]
+  }
+  return []
+}
+
+/** A step and `compose run` take their spec from the files, so an update of the service would not reach them. */
+function specAdvice(task: Task, spec: ServiceSpec, unmet: readonly StoredConstraint[]): readonly string[] {
+  const { Name = '', Labels = {} } = spec
+  const anywhere = `${VOLUMES_LABEL}=anywhere`
+  const update = (...flags: readonly string[]): string =>
+    `\`${shellText(['swarmctl', 'service', 'update', '--detach', ...flags, Name])}\``
+  const isOfFiles = isRunService(spec) || (task.standsFor !== undefined && !task.oneOff)
+  const owner = isRunService(spec) ? ownerOfRunService(Name) : Name
+  const beside = unmet.some(({ pin }) => pin)
+    ? `\`${projectCommand('up', Labels[STACK_LABEL])} --node NODE\` in the project's folder chooses another node`
+    : isOfFiles
+      ? `without that constraint in the Compose file, ${owner} runs beside the data`
+      : `${update(...unmet.flatMap(({ text }) => ['--constraint-rm', text]))} lets it run beside the data`
+  return [
+    beside,
+    `${isOfFiles ? `the service's label ${anywhere}` : update('--label-add', anywhere)} lets it run without`,
+  ]
+}
