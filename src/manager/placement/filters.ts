@@ -12,9 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { runsArchitecture } from '../tasks/architecture.ts'
 import { nodeMeets, taskConstraints, unmetConstraint } from '../tasks/constraint.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
-import { bindHomeFilter } from './bind-home-filter.ts'
 import { bindSourceFilter } from './bind-source-filter.ts'
-import { databaseFilter } from './database-filter.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import type { Filter, SharedFilter } from './filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
@@ -230,9 +228,8 @@ export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
   const filters = filtersFor(task, (networkId) => usesWireguard(view, networkId), roomOn)
-  const [home = [], shared = []] = [bindHomeFilter(view, task), sharedBindFilter(view, task)]
-  // A command, job or database waits for its data even on nodes that its constraints exclude, so that reason comes first.
-  const all = (task.oneOff ? [home, shared, filters] : [databaseFilter(view, task) ?? [], shared, filters, home]).flat()
+  // A job waits for its data even on nodes that its constraints exclude, so that reason comes first.
+  const all = [sharedBindFilter(view, task) ?? [], filters].flat()
   return withHome(all, (nodeId) => isHomeOf(view, task, nodeId)).concat(ownerFilter(view, task))
 }
 

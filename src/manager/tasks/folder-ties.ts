@@ -67,6 +67,16 @@ export function hasFolder(view: StoreView, slot: Replica, tie: FolderClaim, node
   return node.id === tie.record.nodeId || (!isPinned(view, slot, tie) && hasSame(view, tie, node))
 }
 
+/** The slot's own folders in whose place a task on the node has those of another replica. */
+export function borrowedFolders(view: StoreView, slot: Replica, nodeId: string): readonly Volume[] {
+  const node = view.get('node', nodeId)
+  const isOfOther = (claim: VolumeSlot): boolean => claim.service === slot.serviceName && claim.slot !== slot.slot
+  return heldFolders(view, slot)
+    .filter((one) => one.record.nodeId !== nodeId && !(node && hasSame(view, one, node)))
+    .map(({ record }) => record)
+    .filter((record) => !mayLeave(view, slot, record) && view.volumeAt(nodeId, record.spec.Name)?.slots.some(isOfOther))
+}
+
 /** Whether the replica would have to wait without the folder's node. A drain, `swarm leave` and `node rm` go by this answer. */
 export function needsFolder(view: StoreView, service: Service, slot: number, record: Volume): boolean {
   const isMeant = (one: FolderClaim): boolean => one.record.id === record.id
@@ -76,7 +86,7 @@ export function needsFolder(view: StoreView, service: Service, slot: number, rec
 /** The folders that the replica finds on no other node. Below level 18, these are the ones for which it will wait from that level on. */
 export function neededFolders(view: StoreView, service: Service, slot: number): readonly FolderClaim[] {
   const spec = slotOf(service, slot)
-  const held = firstOfEach(folderClaims(view, spec).filter((one) => holds(view, spec, one) && !isUnused(view, one)))
+  const held = heldFolders(view, spec)
   if (held.length === 0 || isScaledAway(view, service, slot)) return []
   const others = view.list('node').filter((node) => isReadyAndActive(node) && nodeSuitsTask(node, spec))
   return held.filter((one) => !others.some((node) => node.id !== one.record.nodeId && hasSame(view, one, node)))
@@ -121,6 +131,10 @@ export function hadContents(record: Volume): boolean {
 export function isScaledAway(view: StoreView, { id, spec }: Service, slot: number): boolean {
   if (replicas(spec) === 0 || view.tasksOfSlot(id, slot).some(isLive)) return false
   return new Set(view.tasksOfService(id).flatMap((task) => (isLive(task) ? task.slot : []))).size >= replicas(spec)
+}
+
+function heldFolders(view: StoreView, slot: Replica): readonly FolderClaim[] {
+  return firstOfEach(folderClaims(view, slot).filter((one) => holds(view, slot, one) && !isUnused(view, one)))
 }
 
 function holds(view: StoreView, slot: Replica, one: FolderClaim): boolean {

@@ -13,12 +13,13 @@ import { sharedBindNotice } from '../../placement/shared-binds.ts'
 import type { Binding } from '../../scheduler/volume-placement.ts'
 import { type Change, type StoreView, updateTo } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
+import { borrowedFolders } from '../../tasks/folder-ties.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { sharesVolume } from '../../tasks/shared-volumes.ts'
 import { mayRun } from '../../tasks/slots.ts'
 import { unheardNodes } from '../records/history.ts'
-import { nodeName, recoveryText, toSecond, volumeReference } from '../records/volume-texts.ts'
+import { nodeName, nounOf, recoveryText, toSecond, volumeReference } from '../records/volume-texts.ts'
 import {
   claimOf,
   hasLastingSlot,
@@ -66,7 +67,12 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
       : [],
   )
   const requiredVolumes = bound.flatMap(({ required }) => required ?? [])
-  const notices = [...bound.map(({ notice }) => notice), sharedBindNotice(view, given, nodeId)]
+  const borrowed = given.nodeId ? [] : borrowedFolders(view, task, nodeId)
+  const notices = [
+    ...bound.map(({ notice }) => notice),
+    ...borrowed.map((own) => borrowText(view, own, nodeId)),
+    sharedBindNotice(view, given, nodeId),
+  ]
   const volumeNotice = [...new Set(notices.filter(Boolean))].join('; ')
   const soleWriterOf = written.flatMap(({ mount, settings }) => (settings.hasOneWriter ? [mount.name] : []))
   const aloneMs = hasLastingSlot(view, task)
@@ -242,6 +248,12 @@ function requirement(volume: Volume): RequiredVolume | undefined {
   return { name: spec.Name, stamp, ...(lineage && { reached: { branch: lineage.branch, state: lineage.state } }) }
 }
 
+function borrowText(view: StoreView, own: Volume, nodeId: string): string {
+  const [lender] = view.volumeAt(nodeId, own.spec.Name)?.slots ?? []
+  const lent = lender ? `, and it writes to the ${nounOf(own)} of replica ${lender.slot}` : ''
+  return `runs without its own data: that stays in ${volumeReference(view, own)}${lent}`
+}
+
 /** The notice for a task that does not start on its slot's newest data. `service ps` shows only its first 30 characters. */
 function startNotice(
   view: StoreView,
@@ -252,8 +264,7 @@ function startNotice(
 ): string | undefined {
   const { name, writes } = mount
   const here = view.volumeAt(nodeId, name)
-  if (data.kind === 'own' && data.volume !== here)
-    return `runs without its own data: that stays in ${volumeReference(view, data.volume)}${here?.slots.length ? `, and it writes to the volume of replica ${here.slots[0]!.slot}` : ''}`
+  if (data.kind === 'own' && data.volume !== here) return borrowText(view, data.volume, nodeId)
   const restored = here?.restored?.stamp === here?.stamp ? here?.restored : undefined
   if (here && restored && (task.meta.createdAt <= restored.at || here.usedAt <= restored.at))
     return `runs on a restored backup: the volume ${name} has its data of ${toSecond(restored.takenAt)}`

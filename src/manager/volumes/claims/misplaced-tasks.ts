@@ -8,14 +8,15 @@ import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isLive, isStarting, mayRun } from '../../tasks/slots.ts'
 import { isContested } from '../records/lines.ts'
-import { hasLastingSlot, usersOf } from '../records/volume-users.ts'
+import { hasLastingSlot, stays, usersOf } from '../records/volume-users.ts'
 import { lendersTo, slotData } from './slot-data.ts'
 
 /** A task that belongs on the volume's node and runs elsewhere; undefined if there is none. */
 export function misplacedTask(view: StoreView, volume: Volume): Task | undefined {
   const isElsewhere = (task: Task): boolean =>
     isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId && task.leaving?.kind !== 'volume'
-  const users = usersOf(view, volume)
+  // The claim of any other folder follows a task that has started elsewhere, unless that task borrows until its next restart.
+  const users = usersOf(view, volume).filter(({ service, mount }) => stays(view, service.id, mount, volume))
   for (const { service, slot } of users) {
     for (const task of view.tasksOfSlot(service.id, slot).filter(isElsewhere)) {
       const mount = dataMounts(task).find(({ name, writes }) => writes && name === volume.spec.Name)

@@ -5,6 +5,7 @@ import type { DataMount, SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { newTask } from '../../orchestrator/new-task.ts'
 import type { StoreView } from '../../store/types.ts'
+import { folderTies, needsFolder } from '../../tasks/folder-ties.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, newest } from '../../tasks/slots.ts'
 import { hasLastingSlot, trackedMounts } from '../records/volume-users.ts'
@@ -15,10 +16,14 @@ export type Choice = readonly [Volume, ...Volume[]]
 
 export function neededVolumes(view: StoreView, given: Task): readonly Choice[] {
   const task = asItsReplica(given)
-  return (isOfGlobalService(view, task) ? [] : trackedMounts(view, task)).flatMap((mount): readonly Choice[] => {
+  if (isOfGlobalService(view, task)) return []
+  const volumes = trackedMounts(view, task).flatMap((mount): readonly Choice[] => {
     const data = slotData(view, task, mount)
     return data.kind === 'own' ? [[data.volume]] : data.kind === 'found' ? [data.volumes] : []
   })
+  const service = view.byName('service', task.serviceName)
+  const folders = folderTies(view, task).filter(({ record }) => service && needsFolder(view, service, task.slot, record))
+  return [...volumes, ...folders.map(({ record }): Choice => [record])]
 }
 
 /** If the task belongs to a job: the volumes under the mount's name that existing services have claimed. */

@@ -2,6 +2,7 @@
 
 import type { Task, Volume } from '../../../api/objects.ts'
 import type { StoreView } from '../../store/types.ts'
+import { borrowedFolders, folderClaims, isGivenUp } from '../../tasks/folder-ties.ts'
 import { lendersTo } from '../claims/slot-data.ts'
 import { isFromCopy } from '../moves/moves.ts'
 import { isContested } from '../records/lines.ts'
@@ -9,6 +10,17 @@ import { hasLastingSlot, stays, trackedMounts, volumeOfSlot } from '../records/v
 
 /** Whether a volume of the task has been replaced or given up, or is being replaced by a copy or a backup. */
 export function isDataTakenOver(view: StoreView, task: Task): boolean {
+  return hasLostFolder(view, task) || hasLostVolume(view, task)
+}
+
+function hasLostFolder(view: StoreView, task: Task): boolean {
+  const borrowed = borrowedFolders(view, task, task.nodeId)
+  return folderClaims(view, task).some(
+    (one) => one.record.nodeId !== task.nodeId && !borrowed.includes(one.record) && !isGivenUp(view, task, one),
+  )
+}
+
+function hasLostVolume(view: StoreView, task: Task): boolean {
   return trackedMounts(view, task).some((mount) => {
     const here = view.volumeAt(task.nodeId, mount.name)
     if (here?.storage === 'shared' || !stays(view, task.serviceId, mount, here)) return false

@@ -4,7 +4,7 @@
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import { type DataMount, dataMounts } from '../../../api/mounts/data-mounts.ts'
-import type { Task, Volume } from '../../../api/objects.ts'
+import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { mayWriteBeside } from '../../../api/tasks/write-beside.ts'
 import type { Filter } from '../../placement/filter.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
@@ -12,6 +12,7 @@ import { NodeInfo } from '../../placement/node-info.ts'
 import { joinersFilter } from '../../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { type FolderClaim, folderTies, hasFolder, mayLeave } from '../../tasks/folder-ties.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { sharedPlacesOf } from '../../tasks/shared-places.ts'
@@ -25,6 +26,7 @@ import { contestedVolumes, isContested } from '../records/lines.ts'
 import { nodeName } from '../records/volume-texts.ts'
 import {
   closedNodes,
+  folderMount,
   hasLastingSlot,
   isInTransit,
   isLost,
@@ -50,7 +52,8 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const mounts = trackedMounts(view, task)
   const folders = restoredFolders(view, task)
   const excluded = excludedData(view, given)
-  if (mounts.length + folders.length === 0 && !excluded) return undefined
+  const own = task.nodeId ? [] : folderTies(view, task)
+  if (mounts.length + folders.length + own.length === 0 && !excluded) return undefined
   const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...folders.flatMap(closedNodes)])
   const ties: Tie[] = []
   let preferredNodeId: string | undefined
@@ -69,6 +72,11 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     // A task that is not tied to its volume still prefers the node on which its `pre_start` steps have written.
     else if (releaseSteps(task.serviceLabels).length > 0)
       preferredNodeId ??= volumeOfSlot(view, task, mount.name)?.nodeId
+  }
+  for (const tie of own) {
+    ties.push({ volume: tie.record, nodeIds: nodesForFolder(view, task, tie, others) })
+    // Equal contents on another node may be about to change.
+    preferredNodeId ??= tie.record.nodeId
   }
   const awaited =
     ties.length === 0 ? (awaitedRestore(view, task, mounts) ?? awaitedFolder(view, task, folders)) : undefined
@@ -203,12 +211,24 @@ function nodesFor(
   own: Volume,
   others: readonly Filter[],
 ): readonly string[] {
-  const node = view.get('node', own.nodeId)
-  const lasting = others.filter(({ dependsOnTasks }) => !dependsOnTasks)
-  // A node's state is `unknown` for a moment after an election. That is no reason to borrow the volume of another replica.
-  const isOpen = node && (node.status.state === 'unknown' || passes(lasting, new NodeInfo(node)))
-  const lenders = isOpen && own.presence !== 'missing' ? [] : usableNodes(view, lendersTo(view, task, mount, own))
+  const isHome = isOpen(view.get('node', own.nodeId), others) && own.presence !== 'missing'
+  const lenders = isHome ? [] : usableNodes(view, lendersTo(view, task, mount, own))
   return lenders.length > 0 ? lenders : usableNodes(view, [own])
+}
+
+/** A replica borrows the folder of another only if no node with the same files can take it. */
+function nodesForFolder(view: StoreView, task: Task, tie: FolderClaim, others: readonly Filter[]): readonly string[] {
+  const { record } = tie
+  const same = view.list('node').filter((node) => node.id !== record.nodeId && hasFolder(view, task, tie, node))
+  const mayBorrow = !mayLeave(view, task, record) && !same.some((node) => isOpen(node, others))
+  const own = mayBorrow ? nodesFor(view, task, folderMount(record), record, others) : usableNodes(view, [record])
+  return [...own, ...same.map(({ id }) => id)]
+}
+
+/** A node's state is `unknown` for a moment after an election. That is no reason to borrow the volume of another replica. */
+function isOpen(node: Node | undefined, filters: readonly Filter[]): boolean {
+  const lasting = filters.filter(({ dependsOnTasks }) => !dependsOnTasks)
+  return node !== undefined && (node.status.state === 'unknown' || passes(lasting, new NodeInfo(node)))
 }
 
 /**

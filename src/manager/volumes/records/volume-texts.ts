@@ -1,5 +1,6 @@
 // Says how messages name a node, a volume, a time and a recovery.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeRecovery } from '../../../api/volumes/record.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
@@ -24,6 +25,10 @@ export function distinctNodeName(view: StoreView, nodeId: string): string {
 }
 
 /** The name that selects the volume in commands, such as `n3/shop_data`. */
+export function nounOf({ spec }: Volume): string {
+  return isFolder(spec.Name) ? 'directory' : 'volume'
+}
+
 export function volumeReference(view: StoreView, { nodeId, spec }: Volume): string {
   return `${nodeReference(view, nodeId)}/${spec.Name}`
 }
