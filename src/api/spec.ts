@@ -359,6 +359,8 @@ export interface NodeDescription {
   readonly StoppedFolders?: Readonly<Record<string, string>>
   /** The present digests of the directories that the leader has listed as `soughtFolders`; '' for one that has none. */
   readonly FolderCopies?: Readonly<Record<string, string>>
+  /** The folders whose disks are missing; undefined if there are none. The other fields say that they have contents. */
+  readonly MissingDisks?: readonly string[]
   readonly RemovedVolumes?: readonly RemovedVolume[]
   /** undefined if there are none */
   readonly ComposeWriters?: readonly ComposeWriter[]

@@ -29,6 +29,7 @@ import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { hostPrivateRanges } from '../overlay/report/host-facts.ts'
 import { Agent, type ClusterMessage } from '../worker/agent.ts'
 import { ResticBackups } from '../worker/backups/restic-backups.ts'
+import { DiskProbe } from '../worker/disks/disk-probe.ts'
 import { BindContents } from '../worker/docker/bind-contents.ts'
 import { BindProbe } from '../worker/docker/bind-probe.ts'
 import { BuiltImageSweep } from '../worker/docker/built-image-sweep.ts'
@@ -36,7 +37,6 @@ import { CleanUp } from '../worker/docker/clean-up.ts'
 import type { SocketSource } from '../worker/docker/container-body.ts'
 import { DockerExecutor } from '../worker/docker/docker-executor.ts'
 import { EngineClient } from '../worker/docker/engine-client.ts'
-import { folderDigest } from '../worker/docker/folder-digest.ts'
 import { LogLinks } from '../worker/docker/log-links.ts'
 import { NetworkKeeper } from '../worker/docker/network-keeper.ts'
 import { logFolder } from '../worker/logs/log-folder.ts'
@@ -238,7 +238,7 @@ export class ClusterNode {
       lookAtSources: (paths) => sources.lookAt(paths),
       digestSources: (read, unread) => contents.digestsOf(read, unread),
       largeFolders: () => ({ ...contents.largeFolders(), ...sources.largeFolders() }),
-      digestFolder: folderDigest,
+      disks: new DiskProbe(join(directory, 'disks.json'), clock),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),
       usage: this.usage,

@@ -25,6 +25,8 @@ import type { DesiredState } from '../overlay/records/desired-state.ts'
 import { AssignmentReceiver } from './assignments/assignment-receiver.ts'
 import { type AssignedObject, AssignmentSet } from './assignments/assignment-set.ts'
 import type { NodeBackups } from './backups/node-backups.ts'
+import type { DiskAccess } from './disks/disk-access.ts'
+import { FolderDisks } from './disks/folder-disks.ts'
 import type { Executor } from './executor.ts'
 import { ImagePrefetcher } from './images/image-prefetcher.ts'
 import { ImageRequests } from './images/image-requests.ts'
@@ -44,7 +46,6 @@ import { SessionKeeper } from './session/session-keeper.ts'
 import { StatusSender } from './session/status-sender.ts'
 import { SessionLifecycle } from './session-lifecycle.ts'
 import { PlannedStop, type WitnessHost } from './shutdown/planned-stop.ts'
-import { FolderRecords } from './storage/folder-records.ts'
 import { ResumeRecords } from './storage/resume-records.ts'
 import { type SealedFiles, SealedStore } from './storage/sealed-store.ts'
 import { StorageWriter } from './storage/storage-writer.ts'
@@ -90,6 +91,8 @@ export interface AgentOptions extends SourceReaders {
   readonly storage: WorkerStorage
   /** stores what the node needs to resume its tasks after a boot without a leader; undefined if the node never does */
   readonly sealedFiles?: SealedFiles | undefined
+  /** undefined if the node cannot tell an emptied folder from one whose disk is missing */
+  readonly disks?: DiskAccess | undefined
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -138,7 +141,7 @@ export class Agent {
   readonly #writer: StorageWriter
   readonly #sealed: SealedStore
   readonly #resumeRecords: ResumeRecords
-  readonly #folderRecords: FolderRecords
+  readonly #disks: FolderDisks | undefined
   readonly #sources: SourceDescriber
   readonly #contact: LeaderContact
   readonly #sessions: SessionKeeper
@@ -165,13 +168,9 @@ export class Agent {
     this.#writer = new StorageWriter(options.storage)
     this.#sealed = new SealedStore(options)
     this.#resumeRecords = new ResumeRecords(this.#sealed, this.#assignments)
-    this.#folderRecords = new FolderRecords(this.#writer, () => this.#describer.changed())
-    this.#sources = new SourceDescriber({
-      ...options,
-      tasks: () => this.#assignments.tasks(),
-      onLook: () => this.#tasks?.refreshFolders(),
-      onFacts: () => this.#describer.changed(),
-    })
+    this.#disks =
+      options.disks && new FolderDisks({ ...options, access: options.disks, onChange: () => this.#describer.refresh() })
+    this.#sources = new SourceDescriber({ ...options, tasks: () => this.#assignments.tasks() })
     this.#attachments = new Attachments(options)
     this.#statuses = new StatusSender(options.clock)
     this.#stop = new PlannedStop(options)
@@ -209,10 +208,10 @@ export class Agent {
       describe: async () => ({
         ...options.describe(await this.#engine.describe()),
         ...(this.#proxies?.report && { Proxy: this.#proxies.report }),
-        ...(await this.#sources.describe()),
+        ...(await this.#describeSources()),
       }),
       onChange: () => this.#lifecycle?.sendDescription(),
-      facts: () => ({ ...this.#engine.facts, ...this.#folderRecords.facts, ...this.#sources.facts }),
+      facts: () => this.#engine.facts,
     })
     const runs = ({ id, httpRole }: Task): boolean =>
       httpRole === 'proxy' && this.#tasks?.container(id)?.state === 'running'
@@ -347,7 +346,7 @@ export class Agent {
    */
   async run(options: AgentRun): Promise<void> {
     const { nodeId, storage, executor, dataPlane, volumes, usage, dialer, localApi, clock, random, log } = this.#options
-    const { digestFolder } = this.#options
+    await this.#disks?.open()
     const known = await storage.open()
     await this.#sealed.open()
     const scope = new Scope(options.signal)
@@ -361,7 +360,7 @@ export class Agent {
       volumes,
       contact: this.#contact,
       bindSources: () => this.#describer.description?.BindSources,
-      folders: digestFolder && { records: this.#folderRecords, digestFolder },
+      disks: this.#disks,
       resolve: (task) => this.#resolve(task),
       onStatus: (task, status, unhealthy) => events.onStatus(task, status, unhealthy),
       resumes: {
@@ -431,6 +430,7 @@ export class Agent {
       logs: this.#options.logs,
       localApi,
       volumes,
+      disks: this.#disks,
       images: this.#options.images,
       backups: this.#options.backups,
       links: this.#options.peerSockets && new NodeLinks(this.#options.peerSockets, clock),
@@ -467,7 +467,6 @@ export class Agent {
       storedSessionId: known.sessionId,
       node: this.#options,
       privateRanges: this.#options.privateRanges,
-      folderRecords: this.#folderRecords,
       resumeRecords: this.#resumeRecords,
       reporter: this.#reporter,
       picker: this.#picker,
@@ -508,13 +507,13 @@ export class Agent {
       this.#tasks = undefined
       this.#prefetcher.set([])
       this.#statuses.close()
-      this.#sources.close()
       await tasks.close()
       storage.giveUp?.()
       writing.abort()
       await scope.close('the agent stops')
       await written.catch(() => {}) // `scope.wait()` has already thrown this error
       await this.#sealed.close()
+      await this.#disks?.close()
       await storage.close()
     }
   }
@@ -542,7 +541,6 @@ export class Agent {
   #restore(known: WorkerState, tasks: TaskManager): void {
     this.#assignments.restore(this.#resumeRecords.withPayloads(known.assigned))
     this.#engine.restore(known.engine)
-    this.#folderRecords.restore(known)
     for (const task of this.#assignments.tasks())
       if (!isAttachment(task)) tasks.assign(task, known.statuses.get(task.id))
   }
@@ -554,6 +552,11 @@ export class Agent {
     })
   }
 
+  async #describeSources(): Promise<NodeDescription> {
+    const found = await this.#sources.describe()
+    return this.#disks?.describe(found, this.tasks()) ?? found
+  }
+
   #resolve(task: Task) {
     const { description } = this.#describer
     return description && this.#assignments.resolve(task, { id: this.#options.nodeId, description })
@@ -561,6 +564,7 @@ export class Agent {
 
   #onCluster(message: ClusterMessage): void {
     this.#resumeRecords.setLabel(message.resumes === true, message.unresumedServices ?? [])
+    this.#disks?.setWaits(message.diskWaits)
     this.#proxies?.poke()
     this.#link?.setSettings({
       dataPathPort: message.dataPathPort,

@@ -15,7 +15,6 @@ import type { AgentMessage, SessionOptions, Welcome } from './session/session.ts
 import type { ManagerSession, SessionKeeper, SessionListener } from './session/session-keeper.ts'
 import type { StatusSender } from './session/status-sender.ts'
 import type { PlannedStop } from './shutdown/planned-stop.ts'
-import type { FolderRecords } from './storage/folder-records.ts'
 import type { ResumeRecords } from './storage/resume-records.ts'
 import type { StorageWriter } from './storage/storage-writer.ts'
 import type { NodeDescriber } from './tasks/node-describer.ts'
@@ -36,7 +35,6 @@ export interface SessionLifecycleOptions {
   readonly attachments: Pick<Attachments, 'sessionBegan' | 'sessionEnded'>
   readonly images: Pick<ImageRequests, 'sessionBegan' | 'sessionEnded'>
   readonly stop: Pick<PlannedStop, 'sessionBegan'>
-  readonly folderRecords: Pick<FolderRecords, 'sessionBegan'>
   readonly resumeRecords: Pick<ResumeRecords, 'sessionBegan' | 'setSources'>
   readonly prefetcher: Pick<ImagePrefetcher, 'set'>
   readonly reporter: Pick<DataPlaneReporter, 'takeForHello' | 'flush'>
@@ -118,7 +116,7 @@ export class SessionLifecycle {
 
   #onWelcome(welcome: Welcome, { session, manager, via }: ManagerSession): void {
     const { tasks, stop, attachments, images, statuses, reporter } = this.#options
-    const { picker, writer, folderRecords, resumeRecords, describer } = this.#options
+    const { picker, writer, resumeRecords, describer } = this.#options
     tasks.sessionBegan()
     stop.sessionBegan(welcome, session)
     attachments.sessionBegan((message) => session.send(message))
@@ -130,7 +128,6 @@ export class SessionLifecycle {
       { kind: 'session', sessionId: welcome.sessionId },
       { kind: 'managers', managers: picker.managers },
     ])
-    folderRecords.sessionBegan(welcome.sessionId)
     this.#options.log.info(
       { manager: manager.address, ...(via && { via: via.address }), sessionId: welcome.sessionId },
       'session established',

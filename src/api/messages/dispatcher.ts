@@ -283,6 +283,8 @@ export type ManagerMessage =
       readonly comparedSources?: readonly string[]
       /** those of `bindSources` on which the worker reports in `NodeDescription.FolderCopies` */
       readonly soughtFolders?: readonly string[]
+      /** undefined below the feature level at which tasks wait for a missing disk */
+      readonly diskWaits?: DiskWaits
       /** limits for the logs of ended tasks */
       readonly keptLogs: KeptLogSettings
       /** the cluster's UDP port for unencrypted VXLAN packets */
@@ -366,3 +368,8 @@ export type StreamFrame =
   | { readonly kind: 'error'; readonly code: string; readonly message: string }
 
 export const STREAM_CREDIT_BYTES = 256 * 1024
+
+export interface DiskWaits {
+  /** ids of the services that start without their folders' data */
+  readonly exceptServices: readonly string[]
+}

@@ -2,8 +2,10 @@
 
 import { countText } from '../../lib/text/count-text.ts'
 import { printable } from '../../lib/text/escape-units.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { DependencyCondition } from '../stacks/depends-on.ts'
+import { BINDS_LABEL } from '../volumes/labels.ts'
 
 export type TaskWait = (SchedulerWait | DerivedWait | WorkerWait) & {
   /** when the wait ends at the latest (RFC 3339); absent if it has no limit */
@@ -37,7 +39,7 @@ type DerivedWait =
   | { readonly For: 'worker'; readonly Node: string }
   | { readonly For: 'database-server'; readonly Container: string }
 
-/** The kinds that a worker may report, apart from `hook` and `writer`, which have details. */
+/** The kinds that a worker may report, apart from `hook`, `writer` and `disk`, which have details. */
 export const PLAIN_WORKER_WAITS = [
   'leader',
   'engine',
@@ -51,9 +53,9 @@ export const PLAIN_WORKER_WAITS = [
   'listener',
 ] as const
 
-/** A worker reports `For`, `Phase`, `TaskID` and `Data`. The manager that answers adds the rest. */
+/** A worker reports `For`, `Phase`, `TaskID`, `Data` and `FileSystem`. The manager that answers adds the rest. */
 export type WorkerWait = {
-  readonly For: (typeof PLAIN_WORKER_WAITS)[number] | 'hook' | 'writer'
+  readonly For: (typeof PLAIN_WORKER_WAITS)[number] | 'hook' | 'writer' | 'disk'
   readonly Phase?: 'pre_start' | 'post_start'
   /** the other task, for `writer` and `owner`; absent if the caller may not see it */
   readonly TaskID?: string
@@ -63,8 +65,12 @@ export type WorkerWait = {
   readonly IsOld?: true
   /** nobody has told that task to stop, and the data may have only one writer */
   readonly IsSoleWriter?: true
-  /** the volume or folder that both tasks write to */
+  /** the volume or folder that both tasks write to, or the folder whose disk is missing */
   readonly Data?: string
+  /** where that folder had its data */
+  readonly FileSystem?: string
+  /** that folder as `NODE//PATH`, the way commands take it */
+  readonly Volume?: string
   readonly Node?: string
   readonly Image?: string
   readonly Ports?: readonly number[]
@@ -122,6 +128,7 @@ const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly
   'volume-data': ({ Node }) => `node ${Node} to make its volumes ready`,
   owner: (wait) => `${otherTask(wait)}, whose network it shares, to be ready`,
   writer: writerText,
+  disk: diskText,
   hook: ({ Phase }) => `its ${Phase} hook to end`,
   container: ({ Node }) => `node ${Node} to start its container`,
   'health-check': () => 'its health check to pass',
@@ -181,6 +188,11 @@ function writerText({ Data = 'its data', IsSoleWriter, ...other }: OtherWriter):
   return IsSoleWriter
     ? `${otherTask(other)}, which keeps running and writes to ${Data}: the label ${SOLE_WRITER_LABEL} allows no second writer`
     : `${otherTask(other)} to stop writing to ${Data}`
+}
+
+function diskText({ Data, Node, FileSystem, Volume = '' }: WorkerWait): string {
+  const giveUp = shellText(['swarmctl', 'volume', 'rm', '--force', Volume])
+  return `the missing disk of ${Data} on node ${Node}: mount ${FileSystem}, or start without that data by \`${giveUp}\` or the service's label ${BINDS_LABEL}=anywhere`
 }
 
 function otherTask({ Task, IsOld }: OtherTask): string {

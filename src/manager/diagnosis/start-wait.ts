@@ -17,7 +17,7 @@ import { isPreparedStep, ServerGap, stopsServers } from '../tasks/server-gap.ts'
 import { hasNoNode, isStarting, mayRun } from '../tasks/slots.ts'
 import { killAtMs } from '../tasks/stop-time.ts'
 import { moveHolders } from '../volumes/moves/move-holders.ts'
-import { nodeName } from '../volumes/records/volume-texts.ts'
+import { nodeName, nodeReference } from '../volumes/records/volume-texts.ts'
 
 /** A task that starts within this time, as most do, is shown as in Docker. */
 const USUAL_START_MS = 5_000
@@ -119,6 +119,8 @@ function withDetails(view: StoreView, task: Task, { TaskID = '', ...wait }: Work
       const writer = view.get('task', TaskID)
       return { ...wait, ...(writer && otherWriter(view, task, writer, nowMs)) }
     }
+    case 'disk':
+      return { ...wait, Node, Volume: `${nodeReference(view, task.nodeId)}/${wait.Data}` }
     case 'owner':
       return { ...wait, ...otherTask(view, task, view.get('task', task.joinedTaskId ?? '')) }
     case 'image':

@@ -3,7 +3,7 @@
 import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import { parseBuiltImage } from '../../api/images/built-image.ts'
 import { copyName } from '../../api/images/copy-name.ts'
-import type { ManagerMessage } from '../../api/messages/dispatcher.ts'
+import type { DiskWaits, ManagerMessage } from '../../api/messages/dispatcher.ts'
 import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import { nodeRangesOf } from '../../api/networks/node-ranges.ts'
 import type { Node, StoreObject } from '../../api/objects.ts'
@@ -25,6 +25,7 @@ export function clusterMessage(
   keptImages: readonly string[],
   { bindSources, comparedSources, soughtFolders }: SourceLists,
   unresumedServices: readonly string[],
+  diskWaits: DiskWaits | undefined,
 ): ManagerMessage {
   const cluster = view.cluster()
   const recovery = view.get('repository', REPOSITORY_ID)?.recovery
@@ -43,6 +44,7 @@ export function clusterMessage(
     ...(bindSources.length > 0 && { bindSources }),
     ...(comparedSources.length > 0 && { comparedSources }),
     ...(soughtFolders && { soughtFolders }),
+    ...(diskWaits && { diskWaits }),
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,
     nodeRanges: nodeRangesOf(cluster?.spec),

@@ -25,6 +25,7 @@ import { clusterMessage, concernsWorkers, KeptImages, managerAddresses } from '.
 import { DataPlaneDispatch, withDataPath } from './data-plane-dispatch.ts'
 import { Departures } from './departures.ts'
 import { describedNode } from './described-node.ts'
+import { DiskWaitServices } from './disk-wait-services.ts'
 import { DriverSecrets } from './driver-secrets.ts'
 import { type Goodbye, Handshakes, type Hello, hostOf, type SessionHost, type SessionMessage } from './handshakes.ts'
 import { heartbeatPace } from './heartbeat-pace.ts'
@@ -77,6 +78,7 @@ export class Dispatcher {
   readonly #keptImages: KeptImages
   readonly #bindSources: WatchedSources
   readonly #unresumed: UnresumedServices
+  readonly #diskWaits: DiskWaitServices
   readonly #nextImages: NextImageDispatch
   readonly #writes: NodeWrites
   readonly #watch: NodeWatch
@@ -153,6 +155,7 @@ export class Dispatcher {
     this.#keptImages = new KeptImages(options.view, options.imagesOfReleases)
     this.#bindSources = new WatchedSources(options.view)
     this.#unresumed = new UnresumedServices(options.view)
+    this.#diskWaits = new DiskWaitServices(options.view)
     this.#nextImages = new NextImageDispatch({ ...options, sessions: this.#sessions })
   }
 
@@ -205,6 +208,7 @@ export class Dispatcher {
       this.#keptImages.lead()
       this.#bindSources.lead()
       this.#unresumed.lead()
+      this.#diskWaits.lead()
       this.#clones.lead()
       if (this.#isLarge) this.#returning.expect(this.#view.count('node'))
       schedule()
@@ -467,6 +471,7 @@ export class Dispatcher {
     let clusterChanged = this.#keptImages.observe(events)
     clusterChanged = this.#bindSources.observe(events) || clusterChanged
     clusterChanged = this.#unresumed.observe(events) || clusterChanged
+    clusterChanged = this.#diskWaits.observe(events) || clusterChanged
     this.#dataPlane.observe(events)
     this.#sites.observe(events)
     this.#nextImages.observe(events)
@@ -512,7 +517,16 @@ export class Dispatcher {
   }
 
   #sendCluster(session: Session, node: Node): void {
-    session.send(clusterMessage(this.#view, node, this.#keptImages.names, this.#bindSources.lists, this.#unresumed.ids))
+    session.send(
+      clusterMessage(
+        this.#view,
+        node,
+        this.#keptImages.names,
+        this.#bindSources.lists,
+        this.#unresumed.ids,
+        this.#diskWaits.waits,
+      ),
+    )
   }
 }
 

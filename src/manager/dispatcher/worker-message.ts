@@ -66,7 +66,7 @@ function description(value: unknown): Fields {
     withRemovedVolumes(
       ['BindContents', 'LargeFolders', 'StoppedFolders', 'FolderCopies'].reduce(
         withDigests,
-        withBindSources(withTroubles(fields(value, 'description'))),
+        withMissingDisks(withBindSources(withTroubles(fields(value, 'description')))),
       ),
     ),
   )
@@ -79,6 +79,12 @@ function withBindSources(description: Fields): Fields {
     ([path, state]) => path.length <= MAX_BIND_SOURCE_LENGTH && BIND_SOURCE_STATES.some((one) => one === state),
   )
   return { ...description, BindSources: Object.fromEntries(known.slice(0, MAX_BIND_SOURCES)) }
+}
+
+function withMissingDisks(description: Fields): Fields {
+  if (description.MissingDisks === undefined) return description
+  const path = (one: unknown): string => text(one, 'MissingDisks').slice(0, MAX_BIND_SOURCE_LENGTH)
+  return { ...description, MissingDisks: list(description.MissingDisks, 'MissingDisks', MAX_BIND_SOURCES, path) }
 }
 
 function withDigests(description: Fields, name: string): Fields {
@@ -164,7 +170,8 @@ function parseStatus(value: unknown): StorableStatus {
 
 /** undefined for a kind that only a newer worker knows. */
 function parseWait(value: unknown): WorkerWait | undefined {
-  const { For, Phase, TaskID, Data } = fields(value, 'wait')
+  const { For, Phase, TaskID, Data, FileSystem } = fields(value, 'wait')
+  if (For === 'disk') return { For, Data: text(Data, 'data'), FileSystem: text(FileSystem, 'file system') }
   if (For === 'hook') return Phase === 'pre_start' || Phase === 'post_start' ? { For, Phase } : undefined
   if (For === 'writer')
     return {

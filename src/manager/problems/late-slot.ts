@@ -101,7 +101,7 @@ function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number)
   const before = predecessorOf(view, task)
   const graceMs = Math.max(stopGraceMs(task.spec), before?.stopGraceMs ?? 0)
   const startingMs = STARTING_TIMEOUT_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + graceMs
-  if (isUnallocated(service, task)) return STALLED_TIMEOUT_MS
+  if (isUnallocated(service, task) || task.status.wait?.For === 'disk') return STALLED_TIMEOUT_MS
   const wait = taskWait(task, nowMs)?.For
   if (wait === 'readiness') return parseTime(task.meta.createdAt) + StartPeriod / 1e6 - parseTime(task.meta.updatedAt)
   if (wait !== 'node' && wait !== 'volume' && wait !== 'volume-move') return startingMs
@@ -130,8 +130,8 @@ function waitingText(view: StoreView, task: Task, before: Task | undefined, nowM
     return withCause(`${slotName(view, task)} runs, but is not ready`, task.status.cause, 'without-output')
   const failed = hasEnded(task) ? task : task.failures && before
   const wait = startWait(view, task, nowMs)
-  const isHeldByTask = wait !== undefined && 'TaskID' in wait
-  if (failed && !awaitsNode(task) && !isHeldByTask) return `${slotName(view, task)} has failed: ${failureText(failed)}`
+  const isHeld = wait !== undefined && ('TaskID' in wait || wait.For === 'disk')
+  if (failed && !awaitsNode(task) && !isHeld) return `${slotName(view, task)} has failed: ${failureText(failed)}`
   const [obstacle = task.status.state, ...details] = taskObstacles(view, task, nowMs)
   const text =
     (!replacesError(wait) && withCause(task.status.error, task.status.cause, 'without-output')) ||

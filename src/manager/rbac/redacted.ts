@@ -121,6 +121,7 @@ function node(stored: Node): Node {
     LargeFolders: _folders,
     StoppedFolders: _records,
     FolderCopies: _copies,
+    MissingDisks: _missing,
     RemovedVolumes: _names,
     ComposeWriters: _writers,
     Proxy: _everyonesRoutes,

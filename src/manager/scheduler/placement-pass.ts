@@ -11,6 +11,7 @@ import { statusAfter } from '../loop/task-status.ts'
 import { bindHomePreferences } from '../placement/bind-home-filter.ts'
 import { filledSourcePreference } from '../placement/bind-source-filter.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
+import { diskPreference } from '../placement/disk-preference.ts'
 import type { Filter, SharedFilter } from '../placement/filter.ts'
 import {
   diskPressure,
@@ -240,6 +241,7 @@ export class PlacementPass {
           formerNodePreference(task),
           sharedBindPreferences(this.#view, task),
           filledSourcePreference(this.#view, task),
+          diskPreference(this.#view, task),
         ].reduce(combined)
       : []
     const preferences = combined(companions?.preferences ?? [], forBinds)

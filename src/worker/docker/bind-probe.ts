@@ -100,8 +100,12 @@ export function parseMountTable(text: string): readonly MountedFileSystem[] {
     const [, escaped, type] = line.split(' ')
     if (escaped === undefined || type === undefined) return []
     const path = escaped.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)))
-    return { path, isNetwork: !ON_ONE_NODE.test(type) && storageOf({ Options: { type } }) === 'shared' }
+    return { path, isNetwork: isNetworkType(type) }
   })
+}
+
+export function isNetworkType(type: string): boolean {
+  return !ON_ONE_NODE.test(type) && storageOf({ Options: { type } }) === 'shared'
 }
 
 /** Of the mounts that contain the path, the last one hides the others. */

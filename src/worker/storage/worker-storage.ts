@@ -13,20 +13,6 @@ export interface KnownStatus {
   readonly unhealthy: boolean
 }
 
-export interface FolderRecord {
-  /** the data directory of a database server that has stopped */
-  readonly directory: string
-  readonly digest: string
-  /** the tasks that can write there, and that were running already when the digest was taken */
-  readonly besideTaskIds: readonly string[]
-}
-
-export interface StoredFolderRecords {
-  /** the last session of the worker that has kept these records true */
-  readonly sessionId: string
-  readonly records: readonly FolderRecord[]
-}
-
 export interface WorkerState {
   readonly assigned: readonly Assigned[]
   readonly statuses: ReadonlyMap<string, KnownStatus>
@@ -34,7 +20,6 @@ export interface WorkerState {
   readonly sessionId: string
   /** the engine's last description, with its problem if it had one */
   readonly engine?: NodeDescription
-  readonly folders?: StoredFolderRecords
 }
 
 export type WorkerChange =
@@ -45,7 +30,6 @@ export type WorkerChange =
   | { readonly kind: 'managers'; readonly managers: readonly ManagerAddress[] }
   | { readonly kind: 'session'; readonly sessionId: string }
   | { readonly kind: 'engine'; readonly description: NodeDescription }
-  | { readonly kind: 'folders'; readonly folders: StoredFolderRecords }
 
 /**
  * Stores the worker's state. LevelWorkerStorage and MemoryWorkerStorage implement this interface; both pass
@@ -62,7 +46,7 @@ export interface WorkerStorage {
 }
 
 const WORKER_FORMAT = 1
-/** Existing stores have these two keys, although neither holds a task's status. */
+/** Existing stores have these two keys, although neither holds a task's status. Only 0.9.0 reads the second one. */
 const ENGINE_KEY = 'status/engine'
 const FOLDERS_KEY = 'status/folders'
 
@@ -93,8 +77,6 @@ function recordsOf(change: WorkerChange): readonly RecordChange[] {
       return [put('session', change.sessionId)]
     case 'engine':
       return [put(ENGINE_KEY, change.description)]
-    case 'folders':
-      return [put(FOLDERS_KEY, change.folders)]
   }
 }
 
@@ -105,18 +87,17 @@ export function fromRecords(records: Iterable<readonly [key: string, value: Uint
   let managers: readonly ManagerAddress[] = []
   let sessionId = ''
   let engine: NodeDescription | undefined
-  let folders: StoredFolderRecords | undefined
   for (const [key, bytes] of records) {
     const value = unwrap(key, bytes)
     if (key.startsWith('assigned/')) assigned.push(value as Assigned)
     else if (key === ENGINE_KEY) engine = value as NodeDescription
-    else if (key === FOLDERS_KEY) folders = value as StoredFolderRecords
+    else if (key === FOLDERS_KEY) continue
     else if (key.startsWith('status/')) statuses.set(key.slice('status/'.length), value as KnownStatus)
     else if (key === 'managers') managers = value as readonly ManagerAddress[]
     else if (key === 'session') sessionId = value as string
     else throw unknownFormat(key)
   }
-  return { assigned, statuses, managers, sessionId, ...(engine && { engine }), ...(folders && { folders }) }
+  return { assigned, statuses, managers, sessionId, ...(engine && { engine }) }
 }
 
 /**

@@ -5,11 +5,14 @@ import type { ImageCommand } from '../../api/images/commands.ts'
 import type { FetchCommand } from '../../api/images/next-image.ts'
 import type { NodeCommand } from '../../api/messages/node-command.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import { ALIVE_EVERY_MS } from '../../api/volumes/commands.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { applyBackupCommand, isBackupCommand, type NodeBackups } from '../backups/node-backups.ts'
+import type { FolderDisks } from '../disks/folder-disks.ts'
+import { requireDisks } from '../disks/require-disks.ts'
 import type { Executor } from '../executor.ts'
 import type { NodeLinks } from '../links/node-links.ts'
 import { applyVolumeCommand, type NodeVolumes, unknownCommand } from '../volumes/node-volumes.ts'
@@ -19,6 +22,7 @@ export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSig
 /** The parts of the worker that execute commands. If one is undefined, the commands that need it are refused as unknown. */
 export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
+  readonly disks?: Pick<FolderDisks, 'findAbsent' | 'forget'> | undefined
   readonly images?: NodeImages | undefined
   readonly backups?: NodeBackups | undefined
   readonly executor?: Pick<Executor, 'fetchImage'> | undefined
@@ -39,6 +43,7 @@ export async function serveCommand(
     let link: Duplex | undefined
     try {
       link = 'link' in command && command.link !== undefined ? known(parts.links).take(command.link) : undefined
+      if (parts.disks) await requireDisks(parts.disks, command)
       tunnel.sendNote({ kind: 'done', result: await apply(parts, command, tunnel, link ?? tunnel, running) })
     } catch (error) {
       // After an abort, just close the tunnel, so the leader retries. A clean end would make the other node accept partial data.
@@ -58,7 +63,7 @@ export async function serveCommand(
 }
 
 function apply(
-  { volumes, images, backups, executor, links }: CommandParts,
+  { volumes, disks, images, backups, executor, links }: CommandParts,
   command: NodeCommand,
   tunnel: Tunnel,
   bytes: Duplex,
@@ -68,6 +73,7 @@ function apply(
   if (command.kind === 'fetch-image') return fetchImage(known(executor), command, signal)
   if (isImageCommand(command)) return known(images)(command, bytes, signal)
   if (isBackupCommand(command)) return applyBackupCommand(known(backups), command, tunnel, signal)
+  if (command.kind === 'remove' && isFolder(command.name)) return known(disks).forget(command.name)
   return applyVolumeCommand(known(volumes), command, tunnel, bytes, signal)
 }
 

@@ -3,6 +3,7 @@
 
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import type { NodeStatusJson } from '../../api/observe/own-restarts.ts'
+import type { WorkerWait } from '../../api/observe/task-wait.ts'
 import { type BindSourceStates, isToRun } from '../../api/spec.ts'
 import { dependenciesOf } from '../../api/stacks/depends-on.ts'
 import { type Exclusion, exclusionOf, resumeExclusionOf } from '../../api/tasks/restart-exclusions.ts'
@@ -44,6 +45,7 @@ export interface LeaderlessRestartsOptions {
   readonly resumes?: ResumeSupport | undefined
   readonly volumes?: Pick<NodeVolumes, 'hasCopies'> | undefined
   readonly bindSources?: () => BindSourceStates | undefined
+  readonly diskWait: (entry: TaskEntry) => WorkerWait | undefined
   readonly reporter: Pick<StatusReporter, 'report' | 'amend'>
   readonly clock: Clock
   readonly log: Log
@@ -199,6 +201,8 @@ export class LeaderlessRestarts {
   }
 
   #resumeWait(entry: TaskEntry): ResumeWait | undefined {
+    const { Data: path, FileSystem: fileSystem } = this.#options.diskWait(entry) ?? {}
+    if (path && fileSystem) return { kind: 'disk', path, fileSystem }
     if (!this.#alone || !awaitsRestart(entry.status) || !this.#isToResume(entry)) return undefined
     const obstacle = this.#resumeObstacle(entry)
     const isEarly = this.#options.clock.nowMs() < this.#alone.sinceMs + TIMES.resumeAloneMs

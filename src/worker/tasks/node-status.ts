@@ -37,6 +37,8 @@ function waitText(wait: ResumeWait): string {
   switch (wait.kind) {
     case 'leader':
       return `the node first looks for a leader for ${TIMES.resumeAloneMs / 1000}s`
+    case 'disk':
+      return `the disk of ${wait.path} is missing: mount ${wait.fileSystem}`
     case 'refused':
       return `a manager does not accept this node: ${wait.reason}`
     case 'dependency':

@@ -35,9 +35,10 @@ export interface Outage {
   readonly problem?: string
 }
 
-/** Why a task that the node is going to resume does not start yet. */
+/** Why a task that the node is going to resume or restart does not start yet. */
 export type ResumeWait =
   | { readonly kind: 'leader' }
+  | { readonly kind: 'disk'; readonly path: string; readonly fileSystem: string }
   | { readonly kind: 'dependency'; readonly service: string }
   | { readonly kind: 'refused' | 'preparation'; readonly reason: string }
 

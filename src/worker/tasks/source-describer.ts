@@ -2,10 +2,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { ManagerMessage } from '../../api/messages/dispatcher.ts'
-import { bindSources, type DigestFolder, isSystemPath, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
+import { bindSources, isSystemPath, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
 import type { Task } from '../../api/objects.ts'
 import type { BindSourceStates, NodeDescription } from '../../api/spec.ts'
-import { CopyDigests } from './copy-digests.ts'
 
 export interface SourceReaders {
   /** tells what this node has at the paths that services bind; undefined if the node cannot tell */
@@ -17,50 +16,32 @@ export interface SourceReaders {
     read: readonly string[],
     unread: readonly string[],
   ) => Promise<Readonly<Record<string, string>>>
-  /** undefined if the node cannot tell a database's folder from an outdated copy */
-  readonly digestFolder?: DigestFolder
 }
 
 export interface SourceDescriberOptions extends SourceReaders {
   /** the tasks of this node */
   readonly tasks: () => readonly Task[]
-  /** Called after each look at the paths. */
-  readonly onLook: () => void
-  /** Called when `facts` has changed. */
-  readonly onFacts: () => void
 }
 
 /** The paths about which the leader wants to know. */
-type WantedSources = Pick<
-  Extract<ManagerMessage, { kind: 'cluster' }>,
-  'bindSources' | 'comparedSources' | 'soughtFolders'
->
+type WantedSources = Pick<Extract<ManagerMessage, { kind: 'cluster' }>, 'bindSources' | 'comparedSources'>
 
 export class SourceDescriber {
   readonly #options: SourceDescriberOptions
-  readonly #copies: CopyDigests | undefined
   /** the bind sources on which the leader wants reports */
   #watchedSources: readonly string[] = []
   #comparedSources: readonly string[] = []
-  #soughtFolders: readonly string[] = []
 
   constructor(options: SourceDescriberOptions) {
     this.#options = options
-    this.#copies = options.digestFolder && new CopyDigests(options.digestFolder, options.onFacts)
-  }
-
-  /** The part of the description that is computed in the background. */
-  get facts(): CopyDigests['facts'] | undefined {
-    return this.#copies?.facts
   }
 
   /** Takes over the leader's lists of paths, and returns whether they have changed. */
-  watch({ bindSources: paths = [], comparedSources = [], soughtFolders = [] }: WantedSources): boolean {
-    const before = [this.#watchedSources, this.#comparedSources, this.#soughtFolders]
-    if (isDeepStrictEqual(before, [paths, comparedSources, soughtFolders])) return false
+  watch({ bindSources: paths = [], comparedSources = [] }: WantedSources): boolean {
+    const before = [this.#watchedSources, this.#comparedSources]
+    if (isDeepStrictEqual(before, [paths, comparedSources])) return false
     this.#watchedSources = paths
     this.#comparedSources = comparedSources
-    this.#soughtFolders = soughtFolders
     return true
   }
 
@@ -69,8 +50,6 @@ export class SourceDescriber {
     if (!lookAtSources) return {}
     const BindSources = await lookAtSources(this.#bindSources())
     const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
-    this.#options.onLook()
-    this.#copies?.lookAt(local.filter((path) => this.#soughtFolders.includes(path)))
     const BindContents = await digestSources?.(
       local.filter((path) => this.#comparedSources.includes(path)),
       local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
@@ -80,10 +59,6 @@ export class SourceDescriber {
       ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }),
       ...(largeFolders && Object.keys(BindSources).length > 0 && { LargeFolders: largeFolders() }),
     }
-  }
-
-  close(): void {
-    this.#copies?.close()
   }
 
   /** The leader's list lacks the paths that come from a template, so the paths of this node's own tasks are added. */

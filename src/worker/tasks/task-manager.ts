@@ -19,9 +19,9 @@ import type { ContainerWatcher, Executor, ObservedContainer, ResolvedTask } from
 import type { LeaderContact } from '../session/leader-contact.ts'
 import type { NodeVolumes } from '../volumes/node-volumes.ts'
 import { ContactWatch } from './contact-watch.ts'
+import { DiskGuard, type DiskGuardOptions } from './disk-guard.ts'
 import { Drains } from './drains.ts'
 import { firstStartLeftMs } from './first-start.ts'
-import { FolderGuard, type FolderGuardOptions } from './folder-guard.ts'
 import { Joiners } from './joiners.ts'
 import { LeaderlessRestarts, type ResumeSupport } from './leaderless-restarts.ts'
 import { nextStep, restReason, type Step, type TaskView } from './next-step.ts'
@@ -52,8 +52,8 @@ export interface TaskManagerOptions {
   readonly volumes?: Pick<NodeVolumes, 'absence' | 'beginWriting' | 'hasCopies'> | undefined
   /** tells what this node has at the paths that its tasks bind */
   readonly bindSources?: () => BindSourceStates | undefined
-  /** undefined: the node records no digests of database folders */
-  readonly folders?: Pick<FolderGuardOptions, 'records' | 'digestFolder'> | undefined
+  /** undefined: no task waits for a missing disk */
+  readonly disks?: DiskGuardOptions['disks'] | undefined
   /** tells how recently a leader has answered; undefined: all tasks may run without a leader */
   readonly contact?: Pick<LeaderContact, 'within'>
   /** undefined: no task is resumed after a boot */
@@ -89,7 +89,7 @@ export class TaskManager implements ContainerWatcher {
   readonly #drains: Drains
   readonly #joiners: Joiners
   readonly #writers: WriterGuard
-  readonly #folders: FolderGuard | undefined
+  readonly #disks: DiskGuard | undefined
   readonly #runner: StepRunner
   readonly #waits: WaitReporter
 
@@ -99,7 +99,7 @@ export class TaskManager implements ContainerWatcher {
     const reporter = new StatusReporter({ ...options, isHalted: () => this.#isHalted })
     const shared = { ...options, entries: this.#entries, changes: this.#changes, reporter, poke }
     this.#reporter = reporter
-    this.#restarts = new LeaderlessRestarts(shared)
+    this.#restarts = new LeaderlessRestarts({ ...shared, diskWait: (entry) => this.#disks?.waitOf(entry) })
     this.#contact = new ContactWatch({ ...shared, signal: this.#scope.signal })
     this.#drains = new Drains({ ...shared, quietMs: QUIET_MS })
     this.#joiners = new Joiners({ entries: this.#entries, contact: this.#contact, restarts: this.#restarts })
@@ -108,7 +108,7 @@ export class TaskManager implements ContainerWatcher {
       mayRestart: (taskId) => this.mayRestart(taskId),
       step: (entry) => this.#step(entry),
     })
-    this.#folders = options.folders && new FolderGuard({ ...shared, ...options.folders, scope: this.#scope })
+    this.#disks = options.disks && new DiskGuard({ ...shared, disks: options.disks, scope: this.#scope })
     this.#waits = new WaitReporter(shared)
     this.#runner = new StepRunner({
       ...shared,
@@ -234,11 +234,6 @@ export class TaskManager implements ContainerWatcher {
   /** Decides the next step of all tasks again. Call this when an object has arrived that some tasks may need. */
   pokeAll(): void {
     for (const entry of this.#sorted()) this.#poke(entry)
-  }
-
-  /** Call this every few seconds. */
-  refreshFolders(): void {
-    this.#folders?.refresh()
   }
 
   status(taskId: string): TaskStatus | undefined {
@@ -377,10 +372,8 @@ export class TaskManager implements ContainerWatcher {
     if (!older) {
       entry.container = container
       this.#writers.forget(entry)
-    } else if (container.state === 'running' && container.startedAt !== before.startedAt) {
+    } else if (container.state === 'running' && container.startedAt !== before.startedAt)
       this.#writers.startedAgain(entry, container)
-      this.#folders?.startedAgain(entry)
-    }
     if (container.state !== 'created') {
       entry.hasTriedStart = true
       entry.resolved = undefined
@@ -398,7 +391,6 @@ export class TaskManager implements ContainerWatcher {
     if (performing?.kind === 'drain' && !runs && container !== 'unknown') performing.abort.abort()
     if (performing && isKilled(entry) && takesTimeToStop(performing)) performing.abort.abort()
     this.#contact.follow(entry)
-    this.#folders?.follow(entry)
     if (!runs) this.#options.onEnded?.()
     this.#poke(entry)
     this.#changes.wake(entry.taskId)
@@ -428,7 +420,7 @@ export class TaskManager implements ContainerWatcher {
     if (this.#runner.isBusy(entry)) return { For: 'engine' }
     if (this.#heldBack.has(entry) && entry.container !== 'unknown') return this.#writers.writerWait(entry)
     const For = restReason(this.#view(entry, 0))
-    return For && { For }
+    return this.#disks?.waitOf(entry) ?? (For && { For })
   }
 
   /** Takes the task's next steps, until one of them takes time or the task must wait. */
@@ -446,7 +438,7 @@ export class TaskManager implements ContainerWatcher {
         this.#heldBack.add(entry)
         return
       }
-      if (this.#folders?.holdsBack(entry, step, beginsWriting(entry, step))) return
+      if (this.#disks?.holdsBack(entry, step, beginsWriting(entry, step))) return
       switch (step.kind) {
         case 'rest':
           if (step.forMs) entry.delay = this.#options.clock.setTimer(Math.ceil(step.forMs), () => this.#poke(entry))

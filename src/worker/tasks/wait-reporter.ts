@@ -15,7 +15,7 @@ export interface WaitReporterOptions {
 
 /** Every start has its steps, and a busy engine makes them slow. Only a few starts are held back by something else. */
 const REPORT_AFTER_MS = { step: 5_000, obstacle: 2_000 }
-const OBSTACLES: ReadonlySet<WorkerWait['For']> = new Set(['writer', 'owner', 'hook', 'secrets'])
+const OBSTACLES: ReadonlySet<WorkerWait['For']> = new Set(['writer', 'owner', 'hook', 'secrets', 'disk'])
 
 export class WaitReporter {
   readonly #options: WaitReporterOptions

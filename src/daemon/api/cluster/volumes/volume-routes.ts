@@ -8,6 +8,7 @@ import type { VolumeClaimJson, VolumeFillsRequest, VolumeSourceRequest } from '.
 import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../manager/control/filters.ts'
 import { dismissNotices } from '../../../../manager/control/volumes/dismiss-notices.ts'
 import { noteLeftData } from '../../../../manager/control/volumes/left-data.ts'
+import { removeVolumeOrFolder } from '../../../../manager/control/volumes/missing-disk.ts'
 import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
 import { claimVolume } from '../../../../manager/control/volumes/volume-claims.ts'
@@ -15,7 +16,6 @@ import { planVolumeFills } from '../../../../manager/control/volumes/volume-fill
 import {
   type MaintenanceContext,
   pruneVolumes,
-  removeVolume,
   surveyAll,
 } from '../../../../manager/control/volumes/volume-maintenance.ts'
 import { rememberSource } from '../../../../manager/control/volumes/volume-source.ts'
@@ -212,7 +212,7 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
           'Deletes a volume and its copies; with `force=1` even if a service keeps its data there or its node is down.',
       },
       async (call, context) => {
-        await removeVolume(context, call.id, flagParameter(call, 'force'))
+        await removeVolumeOrFolder(context, call.id, flagParameter(call, 'force'))
         sendEmpty(call, 204)
       },
     ),

@@ -1,0 +1,150 @@
+// Finds out whether a folder of this machine has data, and on which file system it lies.
+
+import type { BigIntStats } from 'node:fs'
+import { type FileHandle, open, opendir, readFile, readlink, realpath } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { isWithin, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
+import { Mutex } from '../../lib/async/mutex.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
+import { errorCode } from '../../lib/errors.ts'
+import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { type Mount, parseMounts } from '../../lib/files/mount-table.ts'
+import type { Clock } from '../../lib/time/clock.ts'
+import { isNetworkType } from '../docker/bind-probe.ts'
+import { orIfAbsent } from '../volumes/directories.ts'
+import { runProgram } from '../volumes/program.ts'
+import type { DiskAccess, FolderLook } from './disk-access.ts'
+import { fileSystemOf, hasDevice } from './file-system.ts'
+
+/** Opens anything without reading it, also a socket or a pipe (open(2)). Node has no name for the flag. */
+const O_PATH = 0o10000000
+/** A folder with more directories than this has data, even without a file. */
+const MAX_EMPTY_ENTRIES = 100
+const MAX_LINKS = 40
+const UUID_WITHIN_MS = 5_000
+
+interface Place {
+  readonly hasData: boolean
+  readonly mountId: string
+  readonly stats: BigIntStats
+}
+
+interface Known {
+  /** changes with the mount and with the folder, because the kernel uses the id of a mount again */
+  readonly key: string
+  readonly uuid: string
+  readonly isNetwork: boolean
+}
+
+export class DiskProbe implements DiskAccess {
+  readonly #file: string
+  readonly #clock: Clock
+  /** As in BindProbe, so that a file system that hangs holds only one of Node's threads. */
+  readonly #queues = { local: new Mutex(), network: new Mutex(), devices: new Mutex() }
+  readonly #known = new Map<string, Known>()
+  #reading: Promise<readonly Mount[]> | undefined
+
+  /** @param file where the records are stored */
+  constructor(file: string, clock: Clock) {
+    this.#file = file
+    this.#clock = clock
+  }
+
+  read(): Promise<string | undefined> {
+    return orIfAbsent(readFile(this.#file, 'utf8'), undefined)
+  }
+
+  write(text: string): Promise<void> {
+    return writeFileDurably(this.#file, text, 0o600)
+  }
+
+  async lookAt(path: string, hadData: boolean): Promise<FolderLook> {
+    const before = await this.#mounts()
+    const isNetwork =
+      this.#known.get(path)?.isNetwork || before.some(({ type, point }) => isNetworkType(type) && isWithin(path, point))
+    const place = await this.#queues[isNetwork ? 'network' : 'local'].run(() => placeOf(path).catch(() => undefined))
+    if (!place) return 'failing'
+    const { hasData, mountId, stats } = place
+    // The table is read again, because the look may have waited for its turn, or caused an automount.
+    const mount = (await this.#mounts()).find(({ id }) => id === mountId)
+    if (!mount) return 'failing'
+    const key = JSON.stringify([mount, `${stats.dev} ${stats.ino} ${stats.birthtimeNs}`])
+    const known = this.#known.get(path)
+    const isCurrent = known?.key === key && (hasData || !hadData)
+    const uuid = isCurrent ? known.uuid : await this.#queues.devices.run(() => this.#uuidOf(mount))
+    if (this.#known.size > 2 * MAX_BIND_SOURCES) this.#known.clear()
+    if (uuid === undefined) return 'failing'
+    this.#known.set(path, { key, uuid, isNetwork: isNetworkType(mount.type) })
+    return { hasData, fileSystem: fileSystemOf(mount, uuid) }
+  }
+
+  /** Looks at the same time share one reading, because each container makes the table longer. */
+  #mounts(): Promise<readonly Mount[]> {
+    this.#reading ??= readFile('/proc/self/mountinfo', 'utf8')
+      .then(parseMounts, () => [])
+      .finally(() => {
+        this.#reading = undefined
+      })
+    return this.#reading
+  }
+
+  /** Empty if there is none; undefined if the device does not answer. `-p` bypasses a cache that may have the disk that was there before. */
+  async #uuidOf(mount: Mount): Promise<string | undefined> {
+    if (!hasDevice(mount)) return ''
+    const read = (signal: AbortSignal): Promise<string | undefined> =>
+      runProgram('blkid', ['-p', '-s', 'UUID', '-o', 'value', mount.source], { signal }).catch(() =>
+        signal.aborted ? undefined : '',
+      )
+    return (await withinTime(this.#clock, UUID_WITHIN_MS, undefined, read))?.trim()
+  }
+}
+
+/** Contents and mount come from one descriptor, so that they belong together even if somebody mounts the disk meanwhile. */
+async function placeOf(path: string): Promise<Place> {
+  const own = await openIfPresent(path)
+  const handle = own ?? (await openNearestParent(path, MAX_LINKS))
+  try {
+    const stats = await handle.stat({ bigint: true })
+    const mountId = /^mnt_id:\s*(\d+)/m.exec(await readFile(`/proc/self/fdinfo/${handle.fd}`, 'utf8'))?.[1] ?? ''
+    const hasData =
+      own !== undefined && (stats.isDirectory() ? await hasFiles(`/proc/self/fd/${own.fd}`) : stats.isFile())
+    return { hasData, mountId, stats }
+  } finally {
+    await handle.close()
+  }
+}
+
+/** A symbolic link without a target counts as its target, because that is where the folder would be. */
+async function openNearestParent(path: string, linksLeft: number): Promise<FileHandle> {
+  const target = linksLeft > 0 ? await readlink(path).catch(() => undefined) : undefined
+  const next = target === undefined ? dirname(path) : resolve(await realpath(dirname(path)), target)
+  return (await openIfPresent(next)) ?? openNearestParent(next, linksLeft - (target === undefined ? 0 : 1))
+}
+
+function openIfPresent(path: string): Promise<FileHandle | undefined> {
+  return open(path, O_PATH).catch((error: unknown) => {
+    if (errorCode(error) !== 'ENOENT' && errorCode(error) !== 'ENOTDIR') throw error
+    return undefined
+  })
+}
+
+/**
+ * Directories alone are no data: a new disk has `lost+found`, and the engine creates the paths of other mounts in a bare mount point.
+ * A directory that a file server closes to root counts as filled, as that of a database is.
+ */
+async function hasFiles(folder: string): Promise<boolean> {
+  const directories = [Buffer.from(folder)]
+  let count = 0
+  for (const directory of directories) {
+    try {
+      for await (const entry of await opendir(directory, { encoding: 'latin1' })) {
+        if (entry.isFile() || entry.isSymbolicLink() || ++count > MAX_EMPTY_ENTRIES) return true
+        if (entry.isDirectory()) directories.push(Buffer.concat([directory, Buffer.from(`/${entry.name}`, 'latin1')]))
+      }
+    } catch (error) {
+      if (errorCode(error) === 'EACCES') return true
+      if (errorCode(error) !== 'ENOENT') throw error
+    }
+  }
+  return false
+}

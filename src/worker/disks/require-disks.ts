@@ -1,0 +1,23 @@
+// Refuses the commands that would read a folder whose disk is missing. They would take the empty mount point for the data, and a backup
+// would store it as the newest snapshot.
+
+import type { NodeCommand } from '../../api/messages/node-command.ts'
+import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
+import { CodedError } from '../../lib/errors.ts'
+import type { FolderDisks } from './folder-disks.ts'
+
+/** @throws {CodedError} CONFLICT */
+export async function requireDisks(disks: Pick<FolderDisks, 'findAbsent'>, command: NodeCommand): Promise<void> {
+  const folders = namesRead(command).filter(isFolder).map(pathOfFolder)
+  const absent = folders.length > 0 ? await disks.findAbsent(folders) : undefined
+  if (!absent) return
+  const { path, fileSystem, isMissing } = absent
+  const problem = isMissing ? `is missing: mount ${fileSystem.name}` : 'does not answer'
+  throw new CodedError('CONFLICT', `the disk of ${path} ${problem}`)
+}
+
+function namesRead(command: NodeCommand): readonly string[] {
+  if (command.kind === 'send') return [command.volume.name]
+  if (command.kind === 'hold') return command.volumes.map(({ name }) => name)
+  return command.kind === 'store-volumes' ? command.volumes.map(({ source }) => source.name) : []
+}
