@@ -352,12 +352,11 @@ export interface NodeDescription {
   readonly BindContents?: Readonly<Record<string, string>>
   /**
    * The inode number and creation time of each written folder that is too large for a digest. They are equal on nodes that share the
-   * folder, and differ for a copy. A network folder that may hold a database has only its inode number.
+   * folder, and differ for a copy. A network folder with several files has only its inode number.
    */
   readonly LargeFolders?: Readonly<Record<string, string>>
-  /** By data directory: its digest after a database server has stopped there, unless a task that can write there has started since. */
+  /** Digests from a worker of 0.9.0. Nothing reads them, but they are hidden like `BindContents`. */
   readonly StoppedFolders?: Readonly<Record<string, string>>
-  /** The present digests of the directories that the leader has listed as `soughtFolders`; '' for one that has none. */
   readonly FolderCopies?: Readonly<Record<string, string>>
   /** The folders whose disks are missing; undefined if there are none. The other fields say that they have contents. */
   readonly MissingDisks?: readonly string[]

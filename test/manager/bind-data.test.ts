@@ -92,7 +92,7 @@ t.test('a writer stays through updates, restarts, elections, a scale to 0 and a 
   t.same(movableTasks(c.store, c.service('db')), [], 'rebalancing')
   await c.takeDown('n3')
   t.equal(await places(c), '')
-  t.match(waitText(c), 'it has written to /srv/db on node n3, and waits some minutes for that node')
+  t.match(waitText(c), 'waiting for node n3, which has the directory /srv/db')
   await c.bringBack('n3')
   await report(c, 'n3', 'missing')
   t.equal(await places(c), 'n3', 'reboot')
@@ -125,11 +125,13 @@ t.test('only data on a disk of the node ties a task', async (t) => {
   }
 })
 
-t.test('a writer that has to leave says where its data is, and can go back', async (t) => {
+t.test('a writer that a constraint has sent away says where its data is, and can go back', async (t) => {
   const c = await start(spec([BIND]), LOCAL)
   t.equal(await places(c), 'n1')
-  await c.setAvailability('n1', 'drain')
+  await constrain(c, ['node.id==n2'])
   t.equal(await places(c), 'n2')
+  await constrain(c, [])
+  await c.setAvailability('n1', 'drain')
   await keep(c)
   t.match(leftBehind(c), [
     {
@@ -148,16 +150,6 @@ t.test('a writer that has to leave says where its data is, and can go back', asy
     ['db has left its data in /srv/db on node n2'],
   )
   t.match(leftBehind(c)[0]?.Command, /--constraint-rm '?node.id==n1'? --constraint-add '?node.id==n2'? db$/)
-})
-
-t.test('a writer leaves a node that stays down', async (t) => {
-  const c = await start(spec([BIND]), LOCAL)
-  await places(c)
-  await c.takeDown('n1')
-  await c.clock.advance(240_000)
-  c.elect()
-  t.equal(await places(c), 'n2')
-  t.match(leftBehind(c), [{ Advice: 'To go back, start n1 and' }])
 })
 
 t.test('the rollback of an update that has moved a writer returns to the data', async (t) => {
@@ -193,7 +185,7 @@ async function contain(c: SmallCluster, ...digests: readonly (string | undefined
 t.test('a writer leaves a dead node at once only for one with the same contents', async (t) => {
   const cases: readonly (readonly [string, readonly (string | undefined)[], string])[] = [
     ['the same', ['a', 'b', 'a'], 'n3'],
-    ['nothing written', [EMPTY_FOLDER, 'b', EMPTY_FOLDER], 'n3'],
+    ['nothing written', [EMPTY_FOLDER, EMPTY_FOLDER, EMPTY_FOLDER], 'n2'],
     ['others', ['a', 'b', EMPTY_FOLDER], ''],
     ['large, or just changed', ['', '', ''], ''],
     ['not reported', [undefined, undefined, undefined], ''],
@@ -300,14 +292,14 @@ t.test('a one-off command waits for the node with the data, and names both', asy
   await c.scale('db', 0)
   await places(c)
   await c.setAvailability('n3', 'drain')
-  t.match(oneOffJson(c.store, await run(c)).Reason, 'db has written to /srv/db on node n3, which is drained')
+  t.match(oneOffJson(c.store, await run(c)).Reason, /node n3, which has the directory \/srv\/db.*drain/)
   await c.takeDown('n3')
   await c.clock.advance(400_000)
-  t.match(oneOffJson(c.store, await run(c)).Reason, 'db has written to /srv/db on node n3, which is down')
+  t.match(oneOffJson(c.store, await run(c)).Reason, /node n3, which has the directory \/srv\/db.*comes back/)
   const running = await startOnLast()
   t.equal(running.tasks(await run(running))[0]?.nodeId, 'n3')
   await running.takeDown('n3')
-  t.match(oneOffJson(running.store, await run(running)).Reason, 'db has written to /srv/db on node n3, which is down')
+  t.match(oneOffJson(running.store, await run(running)).Reason, /node n3, which has the directory \/srv\/db.*comes back/)
 })
 
 t.test('the first replica finds what a one-off command has written', async (t) => {
@@ -354,10 +346,7 @@ t.test('a reader and a second writer join the writer if they can', async (t) => 
   await c.create('second', spec([BIND]))
   t.same([await places(c, 'reader'), await places(c, 'second')], ['n3 n3', 'n3'])
   t.same(movableTasks(c.store, c.service('reader')), [], 'rebalancing')
-  await c.setAvailability('n3', 'drain')
-  const node = await places(c)
-  t.same([await places(c, 'reader'), await places(c, 'second')], [`${node} ${node}`, node], 'they leave together')
-  await c.setAvailability(node, 'pause')
+  await c.setAvailability('n3', 'pause')
   await c.force('reader')
   t.equal((await places(c, 'reader')).split(' ').length, 2, 'a reader does not wait')
 })

@@ -16,7 +16,7 @@ import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { slotOf } from '../../src/manager/tasks/mount-settings.ts'
 import { withPresentRole } from '../../src/manager/tasks/service-role.ts'
 import { isSoleServer } from '../../src/manager/tasks/sole-server.ts'
-import { blockers, constrain, database, FOLDER, finds, startDatabase } from './support/database-cluster.ts'
+import { database, FOLDER, startDatabase } from './support/database-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import { places } from './support/volume-cluster.ts'
 
@@ -36,11 +36,10 @@ function plan(c: SmallCluster, ...specs: readonly ServiceSpec[]): StackPlan {
 
 t.test('the label decides, and leaves no doubt', async (t) => {
   const doubtful = { Args: ['sh', '-c', 'true || mongod --config /a'], Mounts: [FOLDER] }
-  t.has(databaseRole(doubtful, { [LABEL]: `${PG}/a/` }, { isOneShot: () => true, isClusterMember: () => true }), {
+  t.has(databaseRole(doubtful, { [LABEL]: `${PG}/a/` }, { isOneShot: () => true }), {
     saidBy: 'label',
     directory: `${PG}/a`,
     place: { path: 'a' },
-    waitsForFolder: true,
     isConditional: false,
     mayBeElsewhere: false,
   })
@@ -71,12 +70,11 @@ t.test('a new label reaches the running task without a restart, and so does its 
       .difference(c.store, [id])
       .set.flatMap((one) => (one.kind === 'task' ? [one.task.serviceLabels[LABEL]] : []))
   const stopsFirst = (): boolean => isSoleServer(c.store, c.store.byName('service', 'db')!.spec)
-  t.strictSame([sent(), stopsFirst(), blockers(c)], [[undefined], false, ''])
+  t.strictSame([sent(), stopsFirst()], [[undefined], false])
   await relabel(c, DECLARED)
   t.strictSame([await places(c), sent(), stopsFirst()], ['n1', [PG], true])
-  t.match(blockers(c), '/srv/pg')
   await relabel(c, {})
-  t.strictSame([await places(c), sent(), stopsFirst(), blockers(c)], ['n1', [undefined], false, ''])
+  t.strictSame([await places(c), sent(), stopsFirst()], ['n1', [undefined], false])
   t.equal(c.running('db')[0]?.id, id)
 })
 
@@ -90,21 +88,14 @@ t.test('a one-off command is a server only if it runs the same program', async (
   t.strictSame([REDIS.Args, [], ['redis-cli']].map(labelOf), [PG, PG, undefined])
 })
 
-t.test('a member of a cluster waits with the label, and nothing waits with `none` or `binds=anywhere`', async (t) => {
-  const cases: readonly (readonly [Labels, number, boolean])[] = [
-    [DECLARED, 2, true],
-    [{ [LABEL]: 'none' }, 1, false],
-    [{ ...DECLARED, 'io.swarmctl.binds': 'anywhere' }, 1, false],
-  ]
-  for (const [labels, replicas, waits] of cases) {
-    const c = await startDatabase(database({ labels, replicas }))
+t.test('a replica borrows a folder unless the label or the guess says that it is a database', async (t) => {
+  for (const [container, labels, place] of [
+    [REDIS, DECLARED, 'n2'],
+    [{}, { [LABEL]: 'none' }, 'n2 n2'],
+  ] as const) {
+    const c = await startDatabase(database({ container, labels, replicas: 2 }), 'copy')
     await c.setAvailability('n1', 'drain')
-    await places(c)
-    t.same(
-      [blockers(c) !== '', c.running('db').length],
-      [waits, waits ? replicas - 1 : replicas],
-      JSON.stringify(labels),
-    )
+    t.equal(await places(c), place)
   }
 })
 
@@ -120,29 +111,21 @@ t.test('a drain fails for the folder only when the server has stopped', async (t
   t.same(blocking(), ['directory /srv/pg'])
 })
 
-t.test('a small folder of a declared database counts as its data', async (t) => {
-  const c = await startDatabase(database({ container: REDIS, labels: DECLARED }), 'empty', 'lost+found')
-  await constrain(c, 'node.id==n3')
-  t.not(await places(c), 'n3')
-  await finds(c, 'n3', 'lost+found')
-  t.equal(await places(c), 'n3')
-})
-
-t.test('the plan and the first deployment state the role, and name the label for a member of a cluster', async (t) => {
+t.test('the plan and the first deployment state the role', async (t) => {
   const c = await startDatabase()
   const line = (labels: Labels): string | undefined => roleLine(c.store, { ...database({ labels }), Name: 'db' })
   t.equal(
     line({}),
-    `db is a database with its data in ${PG}, guessed from its image and command: one server at a time; updates are stop-first; it waits for its folder /srv/pg`,
+    `db is a database with its data in ${PG}, guessed from its image and command: one server at a time; updates are stop-first`,
   )
   t.match(line(DECLARED), `says its label ${LABEL}: one server`)
   t.match(line({ [LABEL]: 'none' }), 'db is no database')
   t.equal(roleLine(c.store, database({ container: REDIS })), undefined)
   const pair = ['a', 'b'].map((Name) => ({ ...database({ stack: 'new' }), Name }))
-  const moves = `member of a cluster, .* moves without its data in /srv/pg. The label ${LABEL}=${PG} keeps`
-  t.equal(planText(plan(c, ...pair)).match(new RegExp(moves, 'g'))?.length, 2)
-  t.match(specWarnings(c.store, pair[0]!, undefined, pair).join('\n'), new RegExp(moves))
-  t.same(specWarnings(c.store, pair[0]!, pair[0], pair), [], 'a later deployment is silent')
+  const text = planText(plan(c, ...pair))
+  t.same([/^ +[ab] is a database/gm, /^ +[ab] has no failover .*\/srv\/pg/gm].map((one) => text.match(one)?.length), [2, 2])
+  t.match(specWarnings(c.store, pair[0]!).join('\n'), /^a is a database/)
+  t.same(specWarnings(c.store, pair[0]!, pair[0]), [], 'a later deployment is silent')
 })
 
 t.test(
@@ -170,7 +153,7 @@ t.test('`why` states the role', async (t) => {
     whyService(c.store, c.service('db'), undefined, { nowMs: c.clock.wallMs(), limit: 9 }).Because.filter((line) =>
       / is (a|no) database/.test(line),
     )
-  t.match(roles().join('\n'), /^db is a database .* guessed from .* waits for its folder \/srv\/pg$/)
+  t.match(roles().join('\n'), /^db is a database .* guessed from .* updates are stop-first$/)
   await relabel(c, { [LABEL]: 'none' })
   t.same(roles(), [`db is no database, says its label ${LABEL}`])
 })

@@ -14,10 +14,6 @@ export interface DatabaseRole extends Doubts {
   readonly directory: string | undefined
   /** undefined if the data is on no writable mount with a source */
   readonly place: DataPlace | undefined
-  /** Whether it waits for its data, if that is a folder of a node. The label `io.swarmctl.binds` overrules this. */
-  readonly waitsForFolder: boolean
-  /** The programs that the guess knows fill even a new directory with megabytes. Another one may have one small file. */
-  readonly mayBeSmall: boolean
 }
 
 /** What the container alone does not show. Each is asked only if the answer depends on it. */
@@ -26,8 +22,6 @@ export interface RoleFacts {
   readonly isOneShot?: () => boolean
   /** where a node has found the data; only a node knows what an image starts */
   readonly reported?: () => DataPlace | undefined
-  /** whether other servers could refill an empty folder */
-  readonly isClusterMember?: () => boolean
 }
 
 const NO_DOUBTS: Doubts = { isConditional: false, mayBeElsewhere: false }
@@ -41,15 +35,13 @@ const NO_DOUBTS: Doubts = { isConditional: false, mayBeElsewhere: false }
 export function databaseRole(
   container: Container | undefined,
   labels: Labels | undefined,
-  { isOneShot, reported, isClusterMember }: RoleFacts = {},
+  { isOneShot, reported }: RoleFacts = {},
 ): DatabaseRole | undefined {
   const directory = databaseLabel(labels)
   if (directory === 'none') return undefined
+  if (directory !== undefined)
+    return { ...NO_DOUBTS, saidBy: 'label', directory, place: placeOf(directory, container?.Mounts) }
   const guess = guessedServer(container ?? {})
-  if (directory !== undefined) {
-    const place = placeOf(directory, container?.Mounts)
-    return { ...NO_DOUBTS, saidBy: 'label', directory, place, waitsForFolder: !!place, mayBeSmall: !guess }
-  }
   if (guess?.isConditional && isOneShot?.()) return undefined
   const place = guess?.place ?? reported?.()
   if (!guess && !place) return undefined
@@ -59,8 +51,6 @@ export function databaseRole(
     saidBy: 'guess',
     directory: place && directoryAt(place),
     place,
-    waitsForFolder: !!place && !isClusterMember?.(),
-    mayBeSmall: false,
   }
 }
 

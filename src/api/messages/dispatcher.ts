@@ -281,8 +281,6 @@ export type ManagerMessage =
       readonly bindSources?: readonly string[]
       /** those of `bindSources` on which the worker also reports in `NodeDescription.BindContents` */
       readonly comparedSources?: readonly string[]
-      /** those of `bindSources` on which the worker reports in `NodeDescription.FolderCopies` */
-      readonly soughtFolders?: readonly string[]
       /** undefined below the feature level at which tasks wait for a missing disk */
       readonly diskWaits?: DiskWaits
       /** limits for the logs of ended tasks */

@@ -14,16 +14,6 @@ export const MAX_COMPARED_SOURCES = 128
 /** The digest of a folder without files. */
 export const EMPTY_FOLDER = 'empty'
 
-/** A stopped database server gets no record if its folder has more files and directories, or if their digest takes longer. */
-export const MAX_DIGESTED_ENTRIES = 100_000
-export const DIGEST_WITHIN_MS = 10_000
-
-/**
- * Computes the digest of a database's folder. Never rejects.
- * @returns undefined if the folder is missing or has no file; '' if it has too many, if it cannot be read, or if `signal` aborts
- */
-export type DigestFolder = (directory: string, signal: AbortSignal) => Promise<string | undefined>
-
 export const BIND_SOURCE_STATES: readonly BindSourceState[] = ['missing', 'local', 'network', 'special', 'unknown']
 
 export interface BindSource {

@@ -23,7 +23,7 @@ export const VOLUME = {
     scopes: ['cluster', 'service'],
     help: 'whether a slot returns to the node that has its bind mounts',
     format: oneOf('stay', 'anywhere'),
-    unset: 'it returns if it can, and `status` tells if it cannot',
+    unset: 'it waits for a folder with contents that no other node has',
     role: 'deployer',
   }),
   copies: row({

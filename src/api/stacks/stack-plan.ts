@@ -116,6 +116,8 @@ export interface PlannedAction {
   readonly Tasks?: number
   /** for services: one line that says whether the service counts as a database, and what follows from that */
   readonly Role?: string
+  /** for services: one line that names the folders for whose node the replicas wait */
+  readonly NoFailover?: string
   /**
    * For services: what the deployment will say about two writers of one mount. A newer image alone can cause these, so they are not among
    * the plan's warnings, which go to standard error: the Git timer takes a new line there for a failed search for images.

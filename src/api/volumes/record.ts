@@ -56,10 +56,6 @@ export interface VolumeRecord {
   readonly hasDatabase?: boolean | undefined
   /** Only for the source of a bind mount whose node was removed: the last `folderMark` of that node. */
   readonly lastMark?: string | undefined
-  /** Only for a database's folder: the older ones that its server has left and the operator has dismissed, by `folderMark`. */
-  readonly outdatedFolders?: readonly string[] | undefined
-  /** Only for a database's folder that the operator had moved when its node was removed: the copies with its data, by `folderMark`. */
-  readonly exactCopies?: readonly string[] | undefined
   /** Only for the source of a bind mount: the name of its node, if `node rm` has removed that node while no replica needed the folder. */
   readonly retiredNode?: string | undefined
   /** when a task last used the volume (RFC 3339); empty if no task is known to have used it */

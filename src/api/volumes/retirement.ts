@@ -18,7 +18,7 @@ export interface BlockerJson {
   /** when the last attempt to end the blocker has failed (RFC 3339) */
   readonly FailedAt?: string
   readonly Transfer?: TransferJson
-  /** set for the folder of a database server, which a drain stops, and for that server's task */
+  /** Set for a folder, which a drain does not move, and for the tasks that it stops for that. The field keeps an older word. */
   readonly IsDatabase?: boolean
 }
 
@@ -29,7 +29,7 @@ export interface DrainJson {
   readonly Holds: readonly BlockerJson[]
   /** The blockers of volumes that a drain does not end; they are known before it begins. */
   readonly Obstacles: readonly BlockerJson[]
-  /** The folders of removed databases and removed replicas, which stay on the node but do not block it. */
+  /** The folders of removed services and removed replicas, which stay on the node but do not block it. */
   readonly Folders: readonly { readonly Path: string; readonly Replicas: readonly string[] }[]
 }
 
@@ -45,8 +45,8 @@ const MAX_LISTED = 10
 
 /**
  * The blockers that a command should stop waiting for. Managers retry a failed move forever, so a command waits for only one attempt. Failures
- * from before the command began are ignored. A database's folder counts once its server has stopped, so that the command
- * does not end while that server still answers.
+ * from before the command began are ignored. A folder counts once its tasks have stopped, so that the command does not end while they
+ * still write to it.
  * @param first the blockers when the command began
  */
 export function lastingBlockers(
@@ -54,9 +54,9 @@ export function lastingBlockers(
   first: readonly BlockerJson[],
 ): readonly BlockerJson[] {
   const earlier = new Map(first.map(({ ID, FailedAt }) => [ID, FailedAt]))
-  const serverStops = blockers.some(({ IsDatabase, Passes }) => IsDatabase && Passes)
+  const isStopping = blockers.some(({ IsDatabase, Passes }) => IsDatabase && Passes)
   return blockers
-    .filter(({ IsDatabase }) => !(IsDatabase && serverStops))
+    .filter(({ IsDatabase }) => !(IsDatabase && isStopping))
     .filter(({ ID, Passes, FailedAt }) => !Passes || (FailedAt !== undefined && FailedAt !== earlier.get(ID)))
 }
 

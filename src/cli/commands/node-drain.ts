@@ -19,21 +19,21 @@ import { transferText } from './volume/transfers.ts'
 
 const POLL_MS = 200
 
-/** Names the databases that a drain stops, for a command that does not wait for it. */
-export async function warnAboutDatabases(context: Context, nodeId: string, name: string): Promise<void> {
+/** Names the folders that a drain leaves behind, for a command that does not wait for it. */
+export async function warnAboutFolders(context: Context, nodeId: string, name: string): Promise<void> {
   const client = await context.client()
   // The drain has begun, so the command succeeds also on a Docker Engine, which lacks this route.
   const drain = await client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch(() => undefined)
   const folders = drain?.Obstacles.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
-    context.stderr.write(`WARNING: a database is down while node ${name} is drained:\n${blockersText(folders)}\n`)
+    context.stderr.write(`WARNING: replicas wait for their data while node ${name} is drained:\n${blockersText(folders)}\n`)
   nameFolders(context, drain, name)
 }
 
 function nameFolders(context: Context, drain: DrainJson | undefined, name: string): void {
   for (const { Path, Replicas } of drain?.Folders ?? [])
     context.stderr.write(
-      `The folder ${Path} stays on node ${name}. The removed replica ${Replicas.join(', ')} had its database there.\n`,
+      `The folder ${Path} stays on node ${name}. The removed replica ${Replicas.join(', ')} had its data there.\n`,
     )
 }
 

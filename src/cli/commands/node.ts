@@ -147,9 +147,9 @@ async function update(context: Context, flags: Flags, [ref = '']: readonly strin
   await updateNodes(context, [ref], change, () => ref)
   await warnAboutLabels(context, 'node', flags.list('label-add'))
   if (!drainedId) return
-  const { followDrain, warnAboutDatabases } = await import('./node-drain.ts')
+  const { followDrain, warnAboutFolders } = await import('./node-drain.ts')
   if (flags.changed('detach') && !flags.on('detach')) await followDrain(context, drainedId, ref)
-  else await warnAboutDatabases(context, drainedId, ref)
+  else await warnAboutFolders(context, drainedId, ref)
 }
 
 /** Applies the flags to a node's spec. @throws {CliError} if --label-rm names a missing label */

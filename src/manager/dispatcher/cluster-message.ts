@@ -23,7 +23,7 @@ export function clusterMessage(
   view: StoreView,
   node: Node,
   keptImages: readonly string[],
-  { bindSources, comparedSources, soughtFolders }: SourceLists,
+  { bindSources, comparedSources }: SourceLists,
   unresumedServices: readonly string[],
   diskWaits: DiskWaits | undefined,
 ): ManagerMessage {
@@ -43,7 +43,6 @@ export function clusterMessage(
     ...(recovery && { recoveredImages: recovery.images.map(({ name }) => name) }),
     ...(bindSources.length > 0 && { bindSources }),
     ...(comparedSources.length > 0 && { comparedSources }),
-    ...(soughtFolders && { soughtFolders }),
     ...(diskWaits && { diskWaits }),
     keptLogs: keptLogSettings(cluster?.spec),
     dataPathPort: cluster?.dataPathPort || DEFAULT_DATA_PATH_PORT,

@@ -1,26 +1,21 @@
 // The bind sources that the leader asks every node to report on.
 
 import { isDeepStrictEqual } from 'node:util'
-import { databaseSource } from '../../api/database/source.ts'
 import {
   type BindSource,
   commonBindSources,
+  MAX_BIND_SOURCE_LENGTH,
   MAX_BIND_SOURCES,
   MAX_COMPARED_SOURCES,
 } from '../../api/mounts/bind-sources.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
-import type { Service, StoreObject, Volume } from '../../api/objects.ts'
+import type { StoreObject, Volume } from '../../api/objects.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
-import { lostDirectories, serversOf } from '../tasks/database-folder.ts'
-import { slotOf } from '../tasks/mount-settings.ts'
-import { replicas } from '../tasks/service-settings.ts'
 
 export interface SourceLists {
   readonly bindSources: readonly string[]
   /** Nodes read only the files that some service may write to, because no others tie a task. */
   readonly comparedSources: readonly string[]
-  /** The data directories that database servers have lost since they stopped. Nodes read their copies only then. undefined: none */
-  readonly soughtFolders?: readonly string[]
 }
 
 type Source = Pick<BindSource, 'path' | 'holdsData'>
@@ -28,8 +23,6 @@ type Source = Pick<BindSource, 'path' | 'holdsData'>
 export class WatchedSources {
   readonly #view: StoreView
   #lists: SourceLists = { bindSources: [], comparedSources: [] }
-  /** the nodes with `lostDirectories` */
-  #lackingNodeIds: readonly string[] = []
 
   constructor(view: StoreView) {
     this.#view = view
@@ -48,8 +41,6 @@ export class WatchedSources {
     const written = new Set(sources.flatMap(({ path, holdsData }) => (holdsData ? path : [])))
     const comparedSources = bindSources.filter((path) => written.has(path)).slice(0, MAX_COMPARED_SOURCES)
     this.#lists = { bindSources, comparedSources }
-    this.#findLackingNodes()
-    this.#seek()
   }
 
   get lists(): SourceLists {
@@ -58,61 +49,22 @@ export class WatchedSources {
 
   /** Updates the lists, and returns whether they have changed. */
   observe(events: readonly StoreEvent[]): boolean {
-    const differs = (of: (object: StoreObject | undefined) => unknown): boolean =>
-      events.some(({ old, new: next }) => !isDeepStrictEqual(of(old), of(next)))
+    if (events.every(({ old, new: next }) => isDeepStrictEqual(sourcesOf(old), sourcesOf(next)))) return false
     const before = this.#lists
-    if (differs(sourcesOf)) this.lead()
-    else if (differs((object) => (object?.kind === 'node' ? lostDirectories(object) : []))) {
-      this.#findLackingNodes()
-      this.#seek()
-    } else if (events.some(({ objectKind }) => ['node', 'service', 'volume'].includes(objectKind))) this.#seek()
-    return before !== this.#lists && !isDeepStrictEqual(before, this.#lists)
-  }
-
-  #findLackingNodes(): void {
-    this.#lackingNodeIds = this.#view.list('node').flatMap((node) => (lostDirectories(node).length > 0 ? node.id : []))
-  }
-
-  #seek(): void {
-    const { soughtFolders: before, ...lists } = this.#lists
-    const sought = this.#lackingNodeIds
-      .flatMap((id) => this.#view.volumesOfNode(id))
-      .flatMap((record) => serversOf(this.#view, record))
-      .filter(({ home, directory, isGivenUp }) => !isGivenUp && home && lostDirectories(home).includes(directory))
-    const soughtFolders = [...new Set(sought.map(({ directory }) => directory))].sort().slice(0, MAX_COMPARED_SOURCES)
-    if (soughtFolders.length > 0) this.#lists = { ...lists, soughtFolders }
-    else if (before) this.#lists = lists
+    this.lead()
+    return !isDeepStrictEqual(before, this.#lists)
   }
 }
 
 /** The previous spec counts too, because its tasks may still be restarted, and a rollback needs it. */
 function sourcesOf(object: StoreObject | undefined): readonly Source[] {
-  if (object?.kind === 'volume') return [...claimedSources(object), ...leftFolder(object)]
+  if (object?.kind === 'volume') return recordedSource(object)
   if (object?.kind !== 'service') return []
-  const specs = [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}]
-  return [...specs.flatMap(commonBindSources), ...databaseDirectories(object)]
+  return [object.spec, object.previousSpec ?? {}, object.schedule?.runTemplate?.spec ?? {}].flatMap(commonBindSources)
 }
 
-function claimedSources(object: Volume): readonly Source[] {
-  return [...object.slots, ...(object.leftBy ?? [])].flatMap(({ database }) =>
-    database ? dataSources(object.spec.Name, database) : [],
-  )
-}
-
-/** The hint about a folder that `up` has left ends when the folder is gone or empty. */
-function leftFolder({ spec, passedOverFor }: Volume): readonly Source[] {
-  return passedOverFor && isFolder(spec.Name) ? dataSources(spec.Name) : []
-}
-
-/** A database server moves only to a node that has reported its directory, which may lie below the mount or come from a template. */
-function databaseDirectories(service: Service): readonly Source[] {
-  const length = databaseSource(slotOf(service, 1))?.isTemplate
-    ? Math.min(replicas(service.spec), MAX_COMPARED_SOURCES)
-    : 1
-  const sources = Array.from({ length }, (_, at) => databaseSource(slotOf(service, at + 1)) ?? []).flat()
-  return sources.flatMap(({ path, directory }) => dataSources(path, directory))
-}
-
-function dataSources(...paths: readonly string[]): readonly Source[] {
-  return paths.map((path) => ({ path, holdsData: true }))
+/** A claimed folder may come from a template. The hint about a folder that `up` has left ends when that folder is gone or empty. */
+function recordedSource({ spec: { Name: path }, slots, passedOverFor }: Volume): readonly Source[] {
+  const isWatched = isFolder(path) && path.length <= MAX_BIND_SOURCE_LENGTH && (slots.length > 0 || passedOverFor)
+  return isWatched ? [{ path, holdsData: true }] : []
 }

@@ -1,13 +1,15 @@
 // Keeps a task away from nodes that lack the sources of its bind mounts.
 
+import { folderMark } from '../tasks/bind-data.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
+import { folderClaims } from '../tasks/folder-ties.ts'
 import { bindSources, EMPTY_FOLDER, isSystemPath } from '../../api/mounts/bind-sources.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
-import { databaseFolder } from '../tasks/database-folder.ts'
-import { isReadyAndActive } from '../tasks/slots.ts'
+import { hasEnded, isReadyAndActive } from '../tasks/slots.ts'
 import type { SharedFilter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
 
@@ -36,9 +38,7 @@ export function bindSourceFilter(task: Task): SharedFilter | undefined {
  * path only when its service is stored, or when they connect.
  */
 export function awaitsBindReports(view: StoreView, task: Task, nowMs: number): boolean {
-  const folder = databaseFolder(view, task)
-  // A server that has lost its folder must learn of a copy, even if the engine would create the path.
-  const paths = [...requiredPaths(task), ...(folder?.isGivenUp ? [folder.directory] : [])]
+  const paths = requiredPaths(task)
   if (paths.length === 0) return false
   const isRecent = (time = ''): boolean => ageMs(parseTime(time), nowMs) < REPORT_WITHIN_MS
   const isAboutToReport = (node: Node): boolean => {
@@ -47,6 +47,22 @@ export function awaitsBindReports(view: StoreView, task: Task, nowMs: number): b
     return isRecent(task.meta.createdAt) || isRecent(node.readySince)
   }
   return view.list('node').some(isAboutToReport)
+}
+
+/**
+ * Whether the task would leave an empty folder in which its predecessor has just stopped. Some programs write only then, and the node's
+ * report of that may follow the one of the stop.
+ */
+export function awaitsLastWrites(view: StoreView, task: Task, nowMs: number): boolean {
+  return folderClaims(view, task).some(({ folder, record: { nodeId, spec } }) => {
+    const home = view.get('node', nodeId)
+    if (folder.ties === 'never' || home?.status.state !== 'ready' || folderMark(home, spec.Name) !== EMPTY_FOLDER)
+      return false
+    const hasJustStopped = (one: Task): boolean =>
+      one.nodeId === nodeId && hasEnded(one) && ageMs(parseTime(one.status.timestamp), nowMs) < REPORT_WITHIN_MS
+    const staysHome = isReadyAndActive(home) && nodeSuitsTask(home, task)
+    return !staysHome && view.tasksOfSlot(task.serviceId, task.slot).some(hasJustStopped)
+  })
 }
 
 /**

@@ -9,12 +9,12 @@ import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { commonContents, hasDefaultBindRules } from '../tasks/bind-data.ts'
+import { folderMark, hasDefaultBindRules, hasSameFolder, isSharedPath } from '../tasks/bind-data.ts'
 import { nodeSuitsService, nodeSuitsTask } from '../tasks/constraint.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isGlobal, isJobService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
-import { closedText } from './bind-home-filter.ts'
+import { closedText } from './closed-text.ts'
 import type { Filter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
 
@@ -101,9 +101,10 @@ function isMet({ own, places }: Need, node: Node): boolean {
   // The writer's node may serve its directory to the others.
   if (node.description.BindSources?.[own.path] === 'network') return true
   return places.some((place) => {
-    const contents = commonContents(place.node, node, place.source)
+    const mark = folderMark(place.node, place.source.path)
     // A job may be there to fill the writer's empty folder.
-    return place.node.id === node.id || (contents !== undefined && (contents !== EMPTY_FOLDER || isDown(place.node)))
+    const counts = mark !== EMPTY_FOLDER || isDown(place.node)
+    return place.node.id === node.id || (counts && hasSameFolder(node, place.source, mark))
   })
 }
 
@@ -149,7 +150,7 @@ function nodesWithData(view: StoreView, share: Share): readonly Node[] {
   const nodesOf = (records: readonly Volume[]): readonly Node[] =>
     records
       .flatMap(({ nodeId, spec }) => (overlaps(spec.Name, other.path) ? (view.get('node', nodeId) ?? []) : []))
-      .filter(({ description }) => !['network', 'special'].includes(description.BindSources?.[other.path] ?? ''))
+      .filter((node) => !isSharedPath(node, other.path))
   const current = [...nodesOfTasks(view, share), ...nodesOf(view.volumesOfService(name))]
   if (current.length > 0) return current
   return nodesOf(view.volumesLeftBy(name))

@@ -1,13 +1,13 @@
 // Data of bind mounts that has stayed on a node when its replica had to leave.
 
+import { isOfDatabase } from '../tasks/folder-ties.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
-import { commonContents, followsBindData, writesTo } from '../tasks/bind-data.ts'
+import { folderMark, followsBindData, hasSameFolder, lacksContents, writesTo } from '../tasks/bind-data.ts'
 import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
-import { dataSource, isSameFolder } from '../tasks/database-folder.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/records/volume-texts.ts'
 import { command, ofService } from './problem.ts'
@@ -40,7 +40,7 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
   const dismiss = command('volume', 'rm', volumeReference(view, volume))
   const goBack = `${reopening(view, nodeId)}run \`${back}\``
   // Two folders of a database cannot be merged, and it has usually left on a copy that the operator has made.
-  const isDatabase = dataSource(view, task)?.path === spec.Name
+  const isDatabase = isOfDatabase(view, task, volume)
   const advice = isDatabase
     ? `If the database has all its data on ${now}, \`${dismiss}\` dismisses this, and deletes no file. The folder on ${before} lacks all that was written since. To go back to it all the same, ${goBack}.`
     : `To go back, ${goBack}. To stay, copy what you need to ${now}; \`${dismiss}\` then dismisses this, and deletes no file.`
@@ -60,16 +60,12 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
  * Whether the old directory has the same contents as the one on the new node, at the time of the move or now. A node that returns may
  * report other contents, if the old task wrote after the node's last report.
  */
-function holdsNothingNew(
-  view: StoreView,
-  { nodeId, spec, hasDatabase }: Volume,
-  { contents, database = spec.Name }: VolumeSlot,
-  newNodeId: string,
-): boolean {
+function holdsNothingNew(view: StoreView, { nodeId, spec }: Volume, { contents }: VolumeSlot, newNodeId: string): boolean {
   const [before, now] = [nodeId, newNodeId].map((id) => wholeView(view).get('node', id))
-  if (contents && (before?.description.BindContents?.[spec.Name] ?? contents) === contents) return true
-  if (hasDatabase && before && now && isSameFolder(before, now, database)) return true
-  return Boolean(before && now && commonContents(before, now, { path: spec.Name, isCreated: false }))
+  if (!before?.description.BindSources?.[spec.Name]) return contents !== undefined
+  const mark = folderMark(before, spec.Name)
+  if (mark === contents || lacksContents(before, spec.Name)) return true
+  return now !== undefined && hasSameFolder(now, { path: spec.Name, isCreated: false }, mark)
 }
 
 /** What the operator must do before the node takes the task again, as the start of a sentence. */

@@ -1,5 +1,6 @@
 // Decides whether a slot without a running task is late. Updates, drains and deployments leave slots empty for a while.
 
+import { neededFolders } from '../tasks/folder-ties.ts'
 import { wasDown } from '../../api/convergence/failure-series.ts'
 import { taskWait } from '../../api/convergence/slot-condition.ts'
 import { followsExit0 } from '../../api/convergence/slot-task.ts'
@@ -16,7 +17,6 @@ import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeSuitsTask } from '../tasks/constraint.ts'
-import { databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { awaitsNode, hasEnded, isLive, mayRun } from '../tasks/slots.ts'
@@ -55,7 +55,7 @@ export function lateSlot(
   const since = isUnready
     ? task.meta.updatedAt
     : (followsExit0(task) && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
-  if (isStillListed || isStrandedDatabase(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
+  if (isStillListed || isStranded(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
     return { since, cause, waiting: task }
   // Count from the task's placement, because a task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
@@ -65,13 +65,14 @@ export function lateSlot(
   return { since, cause, waiting: task }
 }
 
-/** No timeout helps a database server whose data is on a node that it may not use. A node that is only down may be rebooting. */
-function isStrandedDatabase(view: StoreView, task: Task): boolean {
-  const folder = task.nodeId === '' && task.status.wait?.For === 'node' && databaseFolder(view, task)
-  if (!folder || view.list('node').some((node) => node.id !== folder.home?.id && mayStartOn(view, folder, node)))
-    return false
-  const { home } = folder
-  return !home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task)
+/** No timeout helps a replica whose folder is on a node that it may not use. A node that is only down may be rebooting. */
+function isStranded(view: StoreView, task: Task): boolean {
+  if (task.nodeId !== '' || task.status.wait?.For !== 'volume') return false
+  const service = view.get('service', task.serviceId)
+  return (service ? neededFolders(view, service, task.slot) : []).some(({ record }) => {
+    const home = view.get('node', record.nodeId)
+    return !record.move && !record.restore && (!home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task))
+  })
 }
 
 /** A successor that has got as far as its own start no longer waits for the old task. */

@@ -6,7 +6,7 @@ import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { sharedPaths } from '../placement/shared-binds.ts'
 import type { StoreView } from '../store/types.ts'
-import { claimedDirectories, followsBindData } from '../tasks/bind-data.ts'
+import { folderClaims } from '../tasks/folder-ties.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { podOf } from '../tasks/pods.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
@@ -69,7 +69,7 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
   return live
     .filter((task) => isRunning(task) && !task.leaving && slots.get(task.slot) === 1 && !isHeldByData(view, task))
-    .filter((task) => !followsBindData(view, service) || claimedDirectories(view, task).length === 0)
+    .filter((task) => folderClaims(view, task).every(({ folder }) => folder.ties === 'never'))
     .filter((task) => sharedPaths(view, task).length === 0)
     .map((task) => ({ ...task, spec: template, serviceLabels }))
 }

@@ -8,7 +8,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { bindHomePreferences } from '../placement/bind-home-filter.ts'
+import { folderPreferences } from '../placement/folder-preferences.ts'
 import { filledSourcePreference } from '../placement/bind-source-filter.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import { diskPreference } from '../placement/disk-preference.ts'
@@ -237,7 +237,7 @@ export class PlacementPass {
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
     const forBinds = isFree
       ? [
-          bindHomePreferences(this.#view, task),
+          folderPreferences(this.#view, task),
           formerNodePreference(task),
           sharedBindPreferences(this.#view, task),
           filledSourcePreference(this.#view, task),

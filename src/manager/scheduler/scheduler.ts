@@ -14,7 +14,7 @@ import { SetMap } from '../../lib/collections/set-map.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { packChanges } from '../loop/pack-changes.ts'
-import { awaitsBindReports } from '../placement/bind-source-filter.ts'
+import { awaitsBindReports, awaitsLastWrites } from '../placement/bind-source-filter.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
 import { waitsFor } from '../placement/dependencies.ts'
 import { removedWriterWait } from '../placement/removed-writers.ts'
@@ -129,7 +129,8 @@ export class Scheduler implements Controller {
       }
     }
     const last = newest(waiting)
-    const ready = last && awaitsBindReports(view, last, context.nowMs) ? [] : readyToPlace(view, waiting, context)
+    const settled = waiting.filter((task) => !awaitsLastWrites(view, task, context.nowMs))
+    const ready = last && awaitsBindReports(view, last, context.nowMs) ? [] : readyToPlace(view, settled, context)
     const pollAtMs = ready.length < waiting.length ? context.nowMs + REPORT_POLL_MS : undefined
     if (pollAtMs !== undefined) this.#unplaced.add(serviceId)
     const batch = ready.toSorted(byTurn).slice(0, MAX_TASKS_PER_PASS)

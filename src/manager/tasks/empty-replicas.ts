@@ -7,7 +7,7 @@ import { settingValue } from '../../api/settings/setting.ts'
 import { VOLUME } from '../../api/settings/volumes.ts'
 import type { ContainerSpec, ServiceSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
-import { admits } from './former-folders.ts'
+import { nodeSuitsTask } from './constraint.ts'
 import { slotOf } from './mount-settings.ts'
 import { serviceRole } from './service-role.ts'
 import { replicas, serviceKind } from './service-settings.ts'
@@ -52,5 +52,5 @@ function mayGetOtherData(view: StoreView, spec: ServiceSpec): boolean {
   // Without a mount, each replica has a volume of the image.
   if (!mount || data?.isPerSlot) return true
   const nodes = view.list('node')
-  return data !== undefined && nodes.filter((node) => admits(node, slot)).length > 1
+  return data !== undefined && nodes.filter((node) => nodeSuitsTask(node, slot)).length > 1
 }

@@ -21,6 +21,8 @@ import { isDown, isLive, isReadyAndActive, mayRun } from './slots.ts'
 /** A slot, or a task as its replica (`asItsReplica`). */
 type Replica = SlotSpec & Pick<Task, 'oneOff'>
 
+type ClaimList = 'slots' | 'leftBy'
+
 export interface FolderClaim {
   readonly folder: DataFolder
   readonly record: Volume
@@ -31,15 +33,18 @@ export interface FolderClaim {
 /** The folders that the slot may have written to, whether they tie it or not. Its own claims come first, the oldest first. */
 export function folderClaims(view: StoreView, slot: Replica): readonly FolderClaim[] {
   return claimedFolders(view, slot).flatMap((folder) => {
-    const claimsIn = (records: readonly Volume[], counts: (service: string) => boolean): FolderClaim[] =>
+    const claimsIn = (records: readonly Volume[], list: ClaimList, counts: (name: string) => boolean): FolderClaim[] =>
       records.flatMap((record) => {
-        const claim = record.slots.find((one) => one.slot === slot.slot && counts(one.service))
+        const claim = record[list]?.find((one) => one.slot === slot.slot && counts(one.service))
         return claim && overlaps(record.spec.Name, folder.path) ? { folder, record, claim } : []
       })
-    const own = claimsIn(view.volumesOfSlot(slot.serviceName, slot.slot), (name) => name === slot.serviceName)
+    const isOwn = (name: string): boolean => name === slot.serviceName
+    const own = claimsIn(view.volumesOfSlot(slot.serviceName, slot.slot), 'slots', isOwn)
     if (own.length > 0) return own.sort((a, b) => compareText(a.claim.since ?? '', b.claim.since ?? ''))
-    return claimsIn(view.volumesNamed(folder.path), (name) => !view.byName('service', name))
-      .filter(({ record }) => hadContents(record))
+    // A one-off command never goes on without the data, because it would succeed without doing its work.
+    const left = slot.oneOff ? claimsIn(view.volumesLeftBy(slot.serviceName), 'leftBy', isOwn) : []
+    if (left.length > 0) return left
+    return claimsIn(view.volumesNamed(folder.path), 'slots', (name) => !view.byName('service', name))
       .sort((a, b) => compareText(b.record.usedAt, a.record.usedAt))
   })
 }
@@ -196,7 +201,7 @@ function knowsDisk(view: StoreView, { nodeId, hasDatabase }: Volume): boolean {
 }
 
 /** Whether a move or a restore is giving the folder other files than the nodes have reported. */
-function isReplacing(record: Volume): boolean {
+export function isReplacing(record: Volume): boolean {
   return record.move !== undefined || record.leftBehind.length > 0 || awaitsFirstUse(record)
 }
 

@@ -13,7 +13,6 @@ import { IMAGE_VOLUME_LABEL } from '../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { claimsOf } from './former-folders.ts'
 import { slotOf } from './mount-settings.ts'
 import { serviceKind } from './service-settings.ts'
 import { hasEnded, isLive, newest } from './slots.ts'
@@ -69,7 +68,7 @@ function hasUnlistedVolume(view: StoreView, task: Task): boolean {
 
 function claimedHostnames(view: StoreView, { spec: { Name = '' } }: Service, slot: number): readonly DatedHostname[] {
   return [...view.volumesOfSlot(Name, slot), ...view.volumesLeftBy(Name)]
-    .flatMap(claimsOf)
+    .flatMap(({ slots, leftBy = [] }) => [...slots, ...leftBy])
     .flatMap((claim) => (claim.service === Name && claim.slot === slot && claim.hostname) || [])
 }
 

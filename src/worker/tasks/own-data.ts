@@ -1,10 +1,8 @@
 // Finds the volumes and bind mounts that tie slots to this node, from the mounts of its tasks. The worker knows neither the cluster's
 // labels nor services without a task here, so this is only a fallback for when no manager can be asked. Pure.
 
-import { databaseRole } from '../../api/database/role.ts'
+import { dataFolders } from '../../api/mounts/data-folders.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
-import { isFolder } from '../../api/mounts/stored-folders.ts'
-import { isOneShotAssignment } from '../../api/object-facts.ts'
 import type { FoundVolume } from '../../api/volumes/commands.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { AssignedTask } from '../../api/worker-task.ts'
@@ -28,7 +26,7 @@ export function ownData(
   const filled = new Set(
     volumes?.filter(({ storage, isEmpty }) => storage !== 'shared' && !isEmpty).map(({ name }) => name),
   )
-  const isHere = (name: string): boolean => !volumes || isFolder(name) || filled.has(name)
+  const isHere = (name: string): boolean => !volumes || filled.has(name)
   const lastOfSlot = new Map<string, AssignedTask>()
   for (const task of tasks.toSorted((a, b) => compareText(a.meta.createdAt, b.meta.createdAt))) {
     const isReplica = task.slot > 0 && task.jobIteration === undefined
@@ -37,10 +35,9 @@ export function ownData(
   const found = new Map<string, OwnData>()
   for (const task of lastOfSlot.values()) {
     const { serviceName, serviceLabels } = task
-    const role = databaseRole(task.spec.ContainerSpec, serviceLabels, { isOneShot: () => isOneShotAssignment(task) })
-    const database = role?.place?.mount.Source
-    for (const { name, source, writes, isBind, labels } of dataMounts(task)) {
-      const stays = labelledToStay(isBind, labels, serviceLabels) ?? (!isBind || source === database)
+    for (const { path: name, ties } of dataFolders(task)) if (ties !== 'never') found.set(name, { name, serviceName })
+    for (const { name, writes, isBind, labels } of dataMounts(task)) {
+      const stays = !isBind && labelledToStay(false, labels, serviceLabels) !== false
       if (writes && stays && isHere(name)) found.set(name, { name, serviceName })
     }
   }

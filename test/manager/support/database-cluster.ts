@@ -11,13 +11,14 @@ import { SmallCluster } from './small-cluster.ts'
 import { places, random } from './volume-cluster.ts'
 
 export const FOLDER: MountSpec = { Type: 'bind', Source: '/srv/pg', Target: '/var/lib/postgresql/data' }
+export const WIKI: ContainerSpec = { Image: 'wiki' }
 
 /** `original` on a second node is shared storage that looks like a local disk. */
 const REPORTS = {
   original: { state: 'local', digest: '', identity: '1-5' },
   copy: { state: 'local', digest: '', identity: '2-6' },
   empty: { state: 'local', digest: EMPTY_FOLDER },
-  'lost+found': { state: 'local', digest: 'small' },
+  small: { state: 'local', digest: 'small' },
   'just changed': { state: 'local', digest: '' },
   missing: { state: 'missing' },
   network: { state: 'network', identity: '1' },
@@ -81,18 +82,6 @@ export function finds(c: SmallCluster, nodeId: string, found: Found, path = '/sr
       BindContents: put(description.BindContents, 'digest' in report && report.digest),
       LargeFolders: put(description.LargeFolders, 'identity' in report && report.identity),
     },
-  }))
-}
-
-/** Lets the node report a digest of the folder: the one from its server's stop, or that of its copy. */
-export function digests(
-  c: SmallCluster,
-  nodeId: string,
-  field: 'StoppedFolders' | 'FolderCopies',
-  digest = 'tuesday',
-): Promise<void> {
-  return c.changeNode(nodeId, ({ description }) => ({
-    description: { ...description, [field]: { '/srv/pg': digest } },
   }))
 }
 

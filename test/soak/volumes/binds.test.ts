@@ -39,7 +39,7 @@ async function status(): Promise<string> {
   return (await n1.swarmctl(['status'])).stdout
 }
 
-t.test('a database waits for its folder, stays with it, and says so when it has to leave', async (t) => {
+t.test('a replica waits for its folder, stays with it, and says so when a constraint sends it away', async (t) => {
   t.setTimeout(600_000)
   const file = { services: { db: service('/etc/app-db:/data', '/var/run/docker.sock:/var/run/docker.sock') } }
   // A plan leaves out a node that answers late.
@@ -57,18 +57,19 @@ t.test('a database waits for its folder, stays with it, and says so when it has 
   await lab.swarmctl('service update --force --update-monitor 1s app_db')
   t.equal(await rowsOn(n3), 2, 'an update')
   await n3.powerOff()
-  await lab.task('app_db', ({ Status }) => Status.Err?.includes('it has written to /etc/app-db on node n3'))
+  await lab.task('app_db', ({ Status }) => Status.Err?.includes('node n3, which has the directory /etc/app-db'))
   await n3.boot()
   t.equal(await rowsOn(n3), 3, 'a power cut')
 
-  await lab.swarmctl('node update --availability pause n1')
   await lab.swarmctl('node update --availability drain n3')
+  await lab.until('status', async () => (await status()).includes('n3//etc/app-db'))
+  await lab.swarmctl('service update --constraint-add node.hostname==n2 app_db')
   t.equal(await rowsOn(n2), 1)
   await lab.until('status', async () => (await status()).includes('app_db has left its data in /etc/app-db on node n3'))
   t.comment(await status())
-  for (const name of ['n1', 'n3']) await lab.swarmctl(`node update --availability active ${name}`)
+  await lab.swarmctl('node update --availability active n3')
   const { NodeID } = await cluster.swarmState(n3)
-  await lab.swarmctl(`service update --constraint-add node.id==${NodeID} app_db`)
+  await lab.swarmctl(`service update --constraint-rm node.hostname==n2 --constraint-add node.id==${NodeID} app_db`)
   t.equal(await rowsOn(n3), 4, 'the way back')
   await lab.swarmctl('volume rm n2//etc/app-db')
   t.notMatch(await status(), 'has left its data')

@@ -44,7 +44,7 @@ async function statusWith(text: string): Promise<string> {
   return await waitFor(`status says "${text}"`, look, DEADLINE_MS)
 }
 
-t.test('a drain and an unmounted disk start the server on no outdated copy, but on an exact one', async (t) => {
+t.test('a drain and an unmounted disk start the server on no outdated copy, but on the chosen one', async (t) => {
   const mount = `type=bind,src=${join(root, 'srv/shop')},dst=/var/lib/postgresql/data`
   const copyTo = (host: LabHost) =>
     n1.exec(['rsync', '-a', '--numeric-ids', join(root, 'n2/shop'), join(root, host.name)])
@@ -58,8 +58,9 @@ t.test('a drain and an unmounted disk start the server on no outdated copy, but 
   await sql(n2, 'insert into orders values (8)')
   await n1.swarmctl(['node', 'update', '--availability', 'drain', '--detach=false', 'n2'])
   await n2.exec(['umount', join(root, 'srv')])
-  t.match(await statusWith('The copy on n1 is not the same data'), 'node.hostname==NAME', 'it names the first way')
+  t.match(await statusWith('volume use NODE/'), 'volume move n2/')
   await copyTo(n3)
+  await swarmctl(`volume use n3/${join(root, 'srv/shop')}`)
   t.equal(await sql(n3, 'select count(*) from orders'), '2', 'the server has all rows')
 
   await swarmctl('service rm shop_db')
@@ -82,7 +83,7 @@ t.test('the steps that remove a node lose no row, and the advice leads on', asyn
   t.match(await n1.swarmctl(drain), { code: 0, stdout: /^n2\n$/, stderr }, 'a detached drain warns')
   t.match(await n1.swarmctl([...drain, '--detach=false']), { code: 1, stderr }, 'a drain that waits fails')
   t.match(await n2.swarmctl(['swarm', 'leave']), { code: 1, stderr }, 'swarm leave refuses')
-  t.match(await statusWith('make that node active'), folder)
+  t.match(await statusWith('--availability active n2'), folder)
 
   await swarmctl('service scale db=0')
   await n1.exec(['cp', '-a', join(root, 'n2/pg'), join(root, 'n3')])
@@ -92,10 +93,10 @@ t.test('the steps that remove a node lose no row, and the advice leads on', asyn
 
   await swarmctl('service update --constraint-rm node.hostname==n3 db')
   await cluster.swarmctl(n3, 'swarm', 'leave', '--force')
-  await statusWith('on node n3, which is down')
+  await statusWith('if node n3 comes back')
   t.match(await n1.swarmctl(['node', 'rm', 'n3']), { code: 1, stderr }, 'node rm refuses')
   for (const name of ['n2', 'n3']) await swarmctl(`node rm --force ${name}`)
-  const said = await statusWith('a node that was removed')
+  const said = await statusWith('let its machine join again')
   t.comment(said)
   await swarmctl(/`swarmctl (volume rm [^`]+)`/.exec(said)![1]!)
   t.equal(await sql(n1, "select count(*) from pg_tables where tablename = 'orders'"), '0', 'the data is given up')

@@ -46,7 +46,7 @@ export function planText(
   const width = Math.max(0, ...shown.map(({ Kind, Name }) => Kind.length + 1 + Name.length))
   const lines = shown.flatMap((action) => [
     `${SIGNS[action.Action]} ${`${action.Kind} ${action.Name}`.padEnd(width)}  ${remarks(action)}`.trimEnd(),
-    ...(action.Role ? [`    ${action.Role}`] : []),
+    ...[action.Role, action.NoFailover].flatMap((text) => (text ? `    ${text}` : [])),
     ...(action.Warnings ?? []).map((text) => `    ! ${pasteable(text)}`),
     ...changeLines(action.Changes),
     ...(action.PreStart ?? []).map(

@@ -1,10 +1,12 @@
 // Says what a drain still waits for: the tasks that have not left the node, and the volumes that have not moved. Pure.
 
+import { lacksContents } from '../../tasks/bind-data.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { groupOfTask } from '../../volumes/records/volume-users.ts'
+import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import type { Node, Task } from '../../../api/objects.ts'
 import type { BlockerJson, DrainJson } from '../../../api/volumes/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
-import { databaseFolder, unneededFolders } from '../../tasks/database-folder.ts'
-import { lacksDatabase } from '../../tasks/former-folders.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { latestEnd } from '../../tasks/other-task.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
@@ -27,7 +29,7 @@ export function drainOf(view: StoreView, node: Node, nowMs: number): DrainJson {
     Holds: [...volumeBlockers(view, node.id, nowMs), ...staying.map((task) => taskBlocker(view, task, nowMs))],
     Obstacles: drainObstacles(view, node, nowMs),
     Folders: unneededFolders(view, node.id)
-      .filter(({ spec }) => !lacksDatabase(node, { directory: spec.Name, mayBeSmall: false }))
+      .filter(({ spec }) => !lacksContents(node, spec.Name))
       .map(({ spec, slots }) => ({
         Path: spec.Name,
         Replicas: slots.map(({ service, slot }) => `${service}.${slot}`),
@@ -46,8 +48,8 @@ function stoppingText(view: StoreView, task: Task, nowMs: number): string {
 
 function taskBlocker(view: StoreView, task: Task, nowMs: number): BlockerJson {
   const { id, serviceId, serviceName, slot, nodeId } = task
-  const isServer = databaseFolder(view, task) !== undefined
-  const blocker = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}`, ...(isServer && { IsDatabase: true }) }
+  const isTied = groupOfTask(view, task)?.some(({ spec }) => isFolder(spec.Name))
+  const blocker = { ID: id, Subject: `task ${serviceName}.${slot || nodeId}`, ...(isTied && { IsDatabase: true }) }
   if (!isLive(task)) return { ...blocker, Passes: true, State: stoppingText(view, task, nowMs) }
   // A task runs until its successor is prepared and it is this task's turn to stop. With start-first, it runs until its successor runs.
   const others = slot === 0 ? [] : view.tasksOfSlot(serviceId, slot).filter((other) => other.nodeId !== nodeId)

@@ -1,5 +1,8 @@
 // Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { folderMark } from '../../tasks/bind-data.ts'
+import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import type { Node } from '../../../api/objects.ts'
 import type { NodeSpec } from '../../../api/spec.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
@@ -12,7 +15,6 @@ import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../../store/types.ts'
-import { folderMark, movedTo, serversOf, unneededFolders } from '../../tasks/database-folder.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { volumeBlockers } from '../../volumes/removal/retirement.ts'
@@ -81,7 +83,7 @@ export async function removeNode(context: ControlContext, input: string, force: 
   const isGone = () => removal?.id !== undefined && current.get('node', removal.id) === undefined
   const consequences = (view: StoreView, id: string): readonly Change[] => [
     ...orphanings(context, view, id),
-    ...(force ? [] : retirements(view, id)),
+    ...folderNotes(view, id, force),
   ]
   while (!isGone()) {
     const { id } = requireRemovable(context, find(current, 'node', removal?.id ?? input), force)
@@ -99,18 +101,17 @@ export async function removeNode(context: ControlContext, input: string, force: 
 }
 
 /**
- * Notes which folders the operator has let go, so that no later deployment waits for them. For a folder that was moved, it notes the copies,
- * because the digest goes with the node.
+ * Without `force`, notes which folders the operator has let go, so that no later deployment waits for them. Of any other, it keeps the
+ * node's last report, by which a node with the same files is known, such as the same machine when it joins again.
  */
-function retirements(view: StoreView, nodeId: string): readonly Change[] {
-  const unneeded = unneededFolders(view, nodeId).map(({ id }) => id)
+function folderNotes(view: StoreView, nodeId: string, force: boolean): readonly Change[] {
+  const node = find(view, 'node', nodeId)
+  const unneeded = force ? [] : unneededFolders(view, nodeId).map(({ id }) => id)
   return view.volumesOfNode(nodeId).flatMap((record) => {
     if (unneeded.includes(record.id))
       return record.retiredNode ? [] : updateTo({ ...record, retiredNode: nodeName(view, nodeId) })
-    const exactCopies = serversOf(view, record).flatMap((folder) =>
-      movedTo(view, folder).map((node) => folderMark(node, folder.directory)),
-    )
-    return exactCopies.length > 0 && !record.exactCopies ? updateTo({ ...record, exactCopies }) : []
+    const lastMark = isFolder(record.spec.Name) ? folderMark(node, record.spec.Name) : ''
+    return lastMark && lastMark !== record.lastMark ? updateTo({ ...record, lastMark }) : []
   })
 }
 

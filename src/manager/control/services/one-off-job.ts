@@ -15,7 +15,7 @@ import { storedServiceSpec } from '../../../api/validation/defaults.ts'
 import { validateServiceSize } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { homeOfCommand } from '../../placement/bind-home-filter.ts'
+import { folderClaims } from '../../tasks/folder-ties.ts'
 import { sharedBindFilter } from '../../placement/shared-binds.ts'
 import { newService, type Writer } from '../../specs/service-changes.ts'
 import { checkStart } from '../../specs/start-checks.ts'
@@ -124,7 +124,8 @@ function nodeOfLocalData(view: StoreView, service: Service, { slot }: StandsFor)
   const mounts = service.spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
   if (!mounts.some(({ Type = 'volume' }) => Type === 'bind' || (Type === 'volume' && slot === 0))) return undefined
   // The scheduler finds these nodes itself, and names the data if the command has to wait.
-  if (followsBindData(view, service) && homeOfCommand(view, slotOf(service, slot))) return undefined
+  const claims = followsBindData(view, service) ? folderClaims(view, { ...slotOf(service, slot), oneOff: {} }) : []
+  if (claims.length > 0) return undefined
   const placed = view.tasksOfSlot(service.id, slot).filter(({ nodeId }) => view.get('node', nodeId))
   const last = newest(placed.filter(isRunning)) ?? newest(placed)
   // A job follows the service whose data it mounts, and that service may have moved since the job's last run.

@@ -1,5 +1,6 @@
 // Plans the deployment of a stack: which of its objects exist already, and which services an update would restart.
 
+import { failoverLine } from '../services/failover-line.ts'
 import { createHash } from 'node:crypto'
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
@@ -253,12 +254,13 @@ function withDataNotes(view: StoreView, action: PlannedAction, { Services }: Wan
   const specs = Services.map(({ Spec }) => Spec)
   const spec = action.Kind === 'service' && specs.find(({ Name }) => Name === action.Name)
   if (!spec) return action
-  const Role = roleLine(view, spec, specs)
+  const [Role, NoFailover] = [roleLine(view, spec), failoverLine(view, spec)]
   const stopsFirst = !!action.Tasks && spec.UpdateConfig?.Order === 'start-first' && isSoleServer(view, spec)
   const Warnings = writerWarnings(view, spec, view.byName('service', action.Name)?.spec, action.Tasks ?? 0)
   return {
     ...action,
     ...(Role && { Role }),
+    ...(NoFailover && { NoFailover }),
     ...(stopsFirst && { StopsFirst: true }),
     ...(Warnings.length > 0 && { Warnings }),
   }

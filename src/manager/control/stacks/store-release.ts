@@ -80,7 +80,7 @@ export async function deployRelease(
     const current = services.get(name)
     const next = current && redeployed({ wallMs: clock.wallMs(), rights }, current, spec, sent)
     warnings.set(name, [
-      ...specWarnings(view, spec, current?.spec, specs),
+      ...specWarnings(view, spec, current?.spec),
       ...(current && next ? loginWarnings(rights, sent, current, next) : []),
     ])
     return { spec, registryAuth: next?.registryAuth ?? sent }

@@ -15,6 +15,7 @@ import { historyOf } from '../../volumes/records/history.ts'
 import { relativesOf } from '../../volumes/records/lines.ts'
 import { nodeName, nodeReference, volumeReference, withoutNodeText } from '../../volumes/records/volume-texts.ts'
 import { groupOf, isKept, isLeft, lineageOf, tasksMounting } from '../../volumes/records/volume-users.ts'
+import { useFolder } from './use-folder.ts'
 import { type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 import { beingRestored, findVolume, matchingVolumes } from './volumes.ts'
 
@@ -28,6 +29,8 @@ interface Choice {
 /** Makes this volume, and the other volumes of its slot, the valid data for their names. Nothing is deleted. */
 export async function useVolume(context: MaintenanceContext, input: string): Promise<VolumeUseJson> {
   const { view, commands, surveyor, clock, signal } = context
+  const folder = await useFolder(context, input)
+  if (folder) return folder
   const [meant] = matchingVolumes(view, input)
   // Have all nodes list their volumes first, because a choice supersedes only the data that the cluster knows about.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)

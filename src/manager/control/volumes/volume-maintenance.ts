@@ -20,7 +20,6 @@ import type { Links } from '../../links/links.ts'
 import type { NodeCommands } from '../../links/node-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
-import { folderMark } from '../../tasks/database-folder.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../../volumes/claims/binding.ts'
 import { hasWriter } from '../../volumes/claims/slot-data.ts'
@@ -132,7 +131,8 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   )
   const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
   const refusals: Partial<Record<typeof state, string>> = {
-    'in use': 'volume is in use',
+    // Another service may use a folder for which a replica waits. It claims the folder again.
+    ...(!(force && isFolder(volume.spec.Name)) && { 'in use': 'volume is in use' }),
     restoring: beingRestored(volume),
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
@@ -160,20 +160,7 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
 
 /** Forgets that replicas have left their data in a directory. The claims of others stay, and the keeper removes a record without claims. */
 async function dismissLeftData(context: MaintenanceContext, { id }: Volume): Promise<void> {
-  await proposeCurrent(context, (view) => {
-    const old = findVolume(view, id)
-    const { hasDatabase, leftBy = [], nodeId, outdatedFolders = [], spec } = old
-    const node = view.get('node', nodeId)
-    // The files stay, and the database must not take them for a copy later.
-    const marks = node ? leftBy.map(({ database = spec.Name }) => folderMark(node, database)) : []
-    const present = (hasDatabase ? leftBy : []).flatMap(({ service, slot }) => view.volumesOfSlot(service, slot))
-    const noted = [...new Set(present)]
-      .filter((one) => one.id !== id && one.spec.Name === spec.Name)
-      .map((one) =>
-        updated(one, { outdatedFolders: [...new Set([...(one.outdatedFolders ?? []), ...outdatedFolders, ...marks])] }),
-      )
-    return [updated(old, { leftBy: undefined }), ...noted]
-  })
+  await proposeCurrent(context, (view) => [updated(findVolume(view, id), { leftBy: undefined })])
 }
 
 /**

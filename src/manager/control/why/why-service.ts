@@ -1,6 +1,7 @@
 // `swarmctl why` for a service: how many of its tasks run, why the others do not, the state of its update, and the last
 // events.
 
+import { failoverLine } from '../services/failover-line.ts'
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
@@ -115,7 +116,7 @@ export function whyService(
     ...volumes(view, service, nowMs),
     ...few(lateWriteLines(view, service), (line) => line),
     ...forcedStops(view, tasks),
-    ...[roleLine(view, service.spec) ?? []].flat(),
+    ...[roleLine(view, service.spec) ?? [], failoverLine(view, service.spec) ?? []].flat(),
     ...unresumedLines(view, service),
   ]
   const waits = [

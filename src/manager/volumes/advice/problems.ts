@@ -7,7 +7,7 @@ import { parseTime } from '../../../lib/time/clock.ts'
 import { ageMs } from '../../loop/waits.ts'
 import type { StoreView } from '../../store/types.ts'
 import { rivalsOf } from '../records/lines.ts'
-import { ago, nodeName, recoveryText, toSecond, withoutNodeText } from '../records/volume-texts.ts'
+import { ago, nodeName, nounOf, recoveryText, toSecond, withoutNodeText } from '../records/volume-texts.ts'
 import {
   groupOf,
   isInService,
@@ -67,7 +67,7 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
   if (storage === 'shared') return []
   const backup = backupWay(view, volume)
   const facts = [
-    `the volume ${spec.Name} is on node ${nodeName(view, nodeId)}`,
+    `the ${nounOf(volume)} ${spec.Name} is on node ${nodeName(view, nodeId)}`,
     ...copies.map((copy) => `node ${nodeName(view, copy.nodeId)} has a copy of ${ago(copy.takenAt, nowMs)}`),
     ...(backup ? [`it has a backup of ${ago(backup.at, nowMs)}`] : []),
     ...(isRestoring(volume)
@@ -103,5 +103,5 @@ function unreachableLines(view: StoreView, volumes: VolumeGroup, nowMs: number):
   if (!volumes.some(isStranded) || volumes.some((volume) => rivalsOf(view, volume).length > 0)) return []
   const names = namesOf(volumes).toSorted().join(' with ')
   const unneeded = unneededText(view, volumes) ?? []
-  return [[`volume ${names} is out of reach`, unneeded, ...waysBackTexts(view, volumes, nowMs)].flat().join(';\n')]
+  return [[`${nounOf(volumes[0])} ${names} is out of reach`, unneeded, ...waysBackTexts(view, volumes, nowMs)].flat().join(';\n')]
 }

@@ -1,15 +1,13 @@
 // Says what the removal of a node has set in motion for the services whose data it had. Pure.
 
-import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { externalHost } from '../../../api/services/external-host.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import type { StoreView } from '../../store/types.ts'
-import { serversNeeding } from '../../tasks/database-folder.ts'
 import { isFromCopy } from '../moves/moves.ts'
 import { takeoverOf } from '../moves/recovery.ts'
-import { nodeName, toSecond } from '../records/volume-texts.ts'
+import { nodeName, nounOf, toSecond } from '../records/volume-texts.ts'
 import { groupOf, namesOf, usersOf, type VolumeGroup } from '../records/volume-users.ts'
 import { isRestoring } from '../restores/restores.ts'
 import { unneededText } from './external-users.ts'
@@ -80,14 +78,11 @@ function newerLines(view: StoreView, group: VolumeGroup, { nodeId, takenAt }: Vo
 }
 
 function servicesOf(view: StoreView, group: VolumeGroup): readonly string[] {
-  const names = group.flatMap((volume) => [
-    ...usersOf(view, volume).map(({ service }) => service.spec.Name ?? ''),
-    ...serversNeeding(view, volume).map(({ slot }) => slot.serviceName),
-  ])
+  const names = group.flatMap((volume) => usersOf(view, volume).map(({ service }) => service.spec.Name ?? ''))
   return [...new Set(names)].sort()
 }
 
 function volumesText(group: VolumeGroup): string {
   const names = namesOf(group).toSorted()
-  return `the ${names.length > 1 ? 'volumes' : isFolder(names[0]!) ? 'directory' : 'volume'} ${names.join(', ')}`
+  return `the ${names.length > 1 ? 'volumes' : nounOf(group[0])} ${names.join(', ')}`
 }

@@ -1,5 +1,6 @@
 // Why a task waits for a volume, and the commands that end the wait.
 
+import { folderWays } from './folder-ways.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
@@ -15,6 +16,7 @@ import {
   lastUsedAt,
   nodeName,
   nodeReference,
+  nounOf,
   toSecond,
   volumeReference,
   withoutNodeText,
@@ -31,6 +33,8 @@ import { otherPlacesText } from './other-places.ts'
 import { waysBackTexts } from './way-texts.ts'
 import { emptyWay } from './ways-back.ts'
 
+const WITHOUT_VOLUME = "the service's label io.swarmctl.volumes=anywhere starts without the data"
+
 export function waitText(view: StoreView, volume: Volume, refusal: HomeRefusal, nowMs: number): string {
   return waitClauses(view, volume, refusal, nowMs).join('; ')
 }
@@ -44,7 +48,7 @@ export function waitClauses(
 ): readonly string[] {
   const { nodeId, spec, move, presence, awaits, isReplaced } = volume
   const node = distinctNodeName(view, nodeId)
-  const what = `the ${isFolder(spec.Name) ? 'directory' : 'volume'} ${spec.Name}`
+  const what = `the ${nounOf(volume)} ${spec.Name}`
   if (isRestoring(volume) && (move || isLost(view, volume))) return [restoreWaitText(view, volume)]
   if (move) return [`waiting for ${what} to move to node ${nodeName(view, move.toNodeId)}`]
   if (rivalsOf(view, volume).length > 0) return [`waiting for a choice: ${divergenceText(view, volume)}`]
@@ -114,7 +118,6 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
   if (node?.status.state === 'unknown' && !isUnheard(view, node.id)) return []
   if (node?.status.state === 'ready' && volume.presence !== 'missing') {
     if (isUnheard(view, node.id)) return []
-    const label = isFolder(volume.spec.Name) ? 'binds' : 'volumes'
     const apart = usersOf(view, volume)
       .flatMap(({ service, slot }) => view.volumesOfSlot(service.spec.Name ?? '', slot))
       .filter((other) => other.nodeId !== volume.nodeId && other.storage === 'plain' && usersOf(view, other).length > 0)
@@ -123,6 +126,8 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     const move = isStuck
       ? 'no other node can take the volume with its tasks'
       : `\`swarmctl volume move ${reference} NODE\` moves the volume`
+    // The volumes of a replica stay with its folder.
+    const folder = [volume, ...groupOf(view, volume)].find(({ spec }) => isFolder(spec.Name))
     const activate = activationCommand(view, volume)
     return [
       ...(activate ? [`\`${activate}\` lets the task start on its data`] : []),
@@ -131,8 +136,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
             `\`swarmctl volume move ${volumeReference(view, toMove)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
           ]
         : []),
-      ...(volume.storage === 'plain' ? [move] : []),
-      `the service's label io.swarmctl.${label}=anywhere starts without the data`,
+      ...(folder ? folderWays(view, folder) : [...(volume.storage === 'plain' ? [move] : []), WITHOUT_VOLUME]),
     ]
   }
   return waysBackTexts(view, [volume], nowMs)

@@ -1,5 +1,7 @@
 // Puts the ways back to a lost volume's data into words.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { copyWay } from './folder-ways.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
@@ -39,10 +41,12 @@ export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: num
   // Without the constraint, a copy may take over at once. So a newer backup comes before that advice.
   const blockedAt = ways.findIndex(({ kind }) => kind === 'copy' || kind === 'empty')
   const emptied = volumes.flatMap((volume) => emptiedAdvice(view, volume))
-  const constraints = has('copy') || has('backup') || emptied.length > 0 ? constraintAdvice(view, volumes[0]) : []
+  const all = [...new Set([...volumes, ...lostPartners(view, volumes[0])])]
+  const byHand = all.filter(({ spec }) => isFolder(spec.Name)).map(copyWay)
+  const constraints = has('copy') || has('backup') || emptied.length + byHand.length > 0 ? constraintAdvice(view, volumes[0]) : []
   const texts = ways
     .map((way) => wayText(view, way, volumes, nowMs))
-    .toSpliced(-1, 0, ...emptied)
+    .toSpliced(-1, 0, ...emptied, ...byHand)
     .toSpliced(blockedAt, 0, ...constraints)
   const notes = has('copy') && nowMs !== undefined ? takeoverTexts(view, volumes, ways, nowMs) : []
   if (has('node')) return texts.toSpliced(1, 0, ...notes)

@@ -221,7 +221,7 @@ function asGuest(task: Task): Volume['guest'] {
   return { service: task.serviceName, stack: stackOf(task) }
 }
 
-function stackOf({ serviceLabels }: Task): string {
+export function stackOf({ serviceLabels }: Task): string {
   return serviceLabels[STACK_LABEL] ?? ''
 }
 

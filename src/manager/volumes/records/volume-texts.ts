@@ -24,11 +24,11 @@ export function distinctNodeName(view: StoreView, nodeId: string): string {
   return nodeReference(view, nodeId) === name ? name : `${name} (${nodeId.slice(0, 12)})`
 }
 
-/** The name that selects the volume in commands, such as `n3/shop_data`. */
 export function nounOf({ spec }: Volume): string {
   return isFolder(spec.Name) ? 'directory' : 'volume'
 }
 
+/** The name that selects the volume in commands, such as `n3/shop_data`. */
 export function volumeReference(view: StoreView, { nodeId, spec }: Volume): string {
   return `${nodeReference(view, nodeId)}/${spec.Name}`
 }

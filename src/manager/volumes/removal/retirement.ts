@@ -1,13 +1,14 @@
 // Decides whether a node can leave the cluster without taking away data that a service's slot still needs. Pure.
 
+import { activationCommand } from '../advice/closed-home.ts'
+import { folderWays } from '../advice/folder-ways.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { VolumeCopy, VolumeMove } from '../../../api/volumes/record.ts'
 import type { BlockerJson } from '../../../api/volumes/retirement.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
-import { type DatabaseFolder, databaseAdvice, serversNeeding } from '../../tasks/database-folder.ts'
-import { isDown, isRunning } from '../../tasks/slots.ts'
+import { isDown } from '../../tasks/slots.ts'
 import { divergenceText } from '../advice/choice-texts.ts'
 import { noTargetText } from '../advice/no-target-text.ts'
 import { otherPlacesText } from '../advice/other-places.ts'
@@ -19,7 +20,7 @@ import { takeoverOf } from '../moves/recovery.ts'
 import { hasTarget, sourceObstacle } from '../moves/targets.ts'
 import { isUnheard, nodesInDoubt } from '../records/history.ts'
 import { rivalsOf } from '../records/lines.ts'
-import { nodeName, nodeReference, toSecond, volumeReference } from '../records/volume-texts.ts'
+import { nodeName, nodeReference, nounOf, toSecond, volumeReference } from '../records/volume-texts.ts'
 import {
   groupOf,
   isLost,
@@ -72,7 +73,7 @@ function blockersOf(view: StoreView, node: Node, nowMs: number): readonly Blocke
     const finding =
       asRestorer(view, group, node) ??
       (volume.nodeId === nodeId
-        ? (asHolder(view, group, node, nowMs) ?? asDatabaseHolder(view, volume, node))
+        ? asHolder(view, group, node, nowMs)
         : (asTarget(view, group, node) ?? asCopyHolder(view, group, node, nowMs) ?? asFormerHolder(view, group, node)))
     if (finding) blockers.push({ ID: group[0].id, Subject: subjectOf(group), ...finding })
   }
@@ -120,6 +121,8 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
     return { Passes: false, State, Loss, Advice: waysAdvice(view, group, nowMs) }
   }
   if (move) return { Passes: true, State: moveText(view, move), Loss }
+  const folders = group.filter(({ spec }) => isFolder(spec.Name))
+  if (folders.length > 0) return withFolders(view, group, folders, Loss)
   const obstacle = sourceObstacle(view, group)
   if (node.spec.Availability === 'drain') return whileDrained(view, group, obstacle, Loss)
   if (obstacle) return stuck(view, group, obstacle, Loss)
@@ -127,23 +130,16 @@ function asHolder(view: StoreView, group: VolumeGroup, node: Node, nowMs: number
   return { Passes: false, State: 'its node is not drained', Loss, Advice: [`\`${drain}\` moves the node's volumes`] }
 }
 
-function asDatabaseHolder(view: StoreView, volume: Volume, node: Node): Finding | undefined {
-  // The claim follows a server to its copy only when the update has ended.
-  const hasMoved = ({ slot: { serviceId, slot } }: DatabaseFolder): boolean =>
-    view.tasksOfSlot(serviceId, slot).some((task) => isRunning(task) && task.nodeId !== node.id)
-  const folder = serversNeeding(view, volume).find((one) => !hasMoved(one))
-  if (!folder) return undefined
-  const { serviceName } = folder.slot
-  const activate = `\`swarmctl node update --availability active ${nodeReference(view, node.id)}\` lets ${serviceName} run on its data`
-  // `drainObstacles` passes a node that is not drained yet.
-  const isDrained = view.get('node', node.id)?.spec.Availability === 'drain'
-  const back = isDown(node) ? [`Start node ${nodeName(view, node.id)} to keep all data`] : isDrained ? [activate] : []
+/** A drain moves no folder, because programs of the host may use it. The volumes of its replicas stay with it. */
+function withFolders(view: StoreView, group: VolumeGroup, folders: readonly Volume[], Loss: string): Finding {
+  const activate = activationCommand(view, group[0])
+  const ways = folders.flatMap((folder) => folderWays(view, folder))
   return {
     Passes: false,
     IsDatabase: true,
-    State: `it cannot move, and the database ${serviceName} does not start without it`,
-    Loss: `${serviceName} would lose all of this data`,
-    Advice: [...back, ...databaseAdvice(folder)],
+    State: `only a command moves a directory, so ${servicesOf(view, group).join(' and ')} cannot use this data on another node`,
+    Loss,
+    Advice: [...(activate ? [`\`${activate}\` lets the tasks start on their data`] : []), ...ways.map(asSentence)],
   }
 }
 
@@ -159,9 +155,8 @@ function whileDrained(view: StoreView, group: VolumeGroup, obstacle: string, Los
 function stuck(view: StoreView, group: VolumeGroup, obstacle: string, Loss: string): Finding {
   const [first] = group
   const fixed = group.find(({ storage }) => storage !== 'plain')
-  const label = fixed && isFolder(fixed.spec.Name) ? 'binds' : 'volumes'
   const remedy = fixed
-    ? `Carry the data over by hand; the service's label io.swarmctl.${label}=anywhere then lets its tasks start elsewhere`
+    ? "Carry the data over by hand; the service's label io.swarmctl.volumes=anywhere then lets its tasks start elsewhere"
     : obstacle
       ? '`swarmctl volume check` shows the problems of nodes and volumes'
       : `\`swarmctl volume move ${volumeReference(view, first)} NODE\` says why a node cannot take it`
@@ -261,16 +256,20 @@ function copiesWithout(view: StoreView, group: VolumeGroup, nodeId: string): rea
 
 function subjectOf(group: VolumeGroup): string {
   const names = namesOf(group).toSorted()
-  return `${names.length > 1 ? 'volumes' : isFolder(names[0]!) ? 'directory' : 'volume'} ${names.join(', ')}`
+  return `${names.length > 1 ? 'volumes' : nounOf(group[0])} ${names.join(', ')}`
 }
 
 function moveText(view: StoreView, { toNodeId, phase }: VolumeMove): string {
   return `moving to node ${nodeName(view, toNodeId)}, ${PHASES[phase]}`
 }
 
+function servicesOf(view: StoreView, group: VolumeGroup): readonly string[] {
+  return [...new Set(group.flatMap((volume) => usersOf(view, volume)).map(({ service }) => service.spec.Name ?? ''))]
+}
+
 function whoLoses(view: StoreView, group: VolumeGroup): string {
-  const services = new Set(group.flatMap((volume) => usersOf(view, volume)).map(({ service }) => service.spec.Name))
-  return services.size === 0 ? 'the cluster loses' : `${[...services].join(' and ')} would lose`
+  const services = servicesOf(view, group)
+  return services.length === 0 ? 'the cluster loses' : `${services.join(' and ')} would lose`
 }
 
 /** The loss if the removal of the volumes' node would start a copy although newer data exists; otherwise undefined. */
@@ -299,5 +298,9 @@ function lossOf(view: StoreView, group: VolumeGroup, nodeId: string): string {
 }
 
 function waysAdvice(view: StoreView, group: VolumeGroup, nowMs: number): readonly string[] {
-  return waysBackTexts(view, group, nowMs).map((text) => text.charAt(0).toUpperCase() + text.slice(1))
+  return waysBackTexts(view, group, nowMs).map(asSentence)
+}
+
+function asSentence(clause: string): string {
+  return clause.charAt(0).toUpperCase() + clause.slice(1)
 }

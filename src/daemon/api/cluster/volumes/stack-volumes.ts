@@ -1,5 +1,6 @@
 // `DELETE /swarmd/stacks/{name}/volumes`: removes a stack's volumes on all nodes, with their records and copies.
 
+import { forgetStackFolders } from '../../../../manager/control/volumes/forget-stack-folders.ts'
 import type { Node } from '../../../../api/objects.ts'
 import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
@@ -69,6 +70,7 @@ async function removeAll(server: Server, call: Call, state: ManagerState): Promi
       if (volume && !problem) await forgetVolume(maintenanceOf(server, state, call), volume)
     }
   }
+  await forgetStackFolders(maintenanceOf(server, state, call), call.id)
   sendJson(call, 200, [...outcomes.values()].flat())
 }
 

@@ -1,0 +1,24 @@
+// The nodes that a replica prefers for folders that do not tie it.
+
+import { asItsReplica } from '../../api/hooks/step-job.ts'
+import type { Task, Volume } from '../../api/objects.ts'
+import type { StoreView } from '../store/types.ts'
+import { lastStarted, leftDirectories, writesTo } from '../tasks/bind-data.ts'
+import { claimedFolders, folderClaims, isGivenUp, mayLeave } from '../tasks/folder-ties.ts'
+import type { NodeInfo } from './node-info.ts'
+
+/** The best first: where the slot has run, where it had to leave data, and where a removed service has written to a parent or a subfolder. */
+export function folderPreferences(view: StoreView, given: Task): readonly ((info: NodeInfo) => boolean)[] {
+  const task = asItsReplica(given)
+  if (claimedFolders(view, task).every(({ ties }) => ties === 'never')) return []
+  const claims = folderClaims(view, task)
+  const own = claims.flatMap((one) => (isGivenUp(view, task, one) ? [] : one.record))
+  const isOfRemoved = ({ slots, spec }: Volume): boolean =>
+    slots.some(({ service, slot }) => slot === task.slot && !view.byName('service', service)) &&
+    writesTo(task, spec.Name)
+  // The keeper may not have recorded a task that has ended right after its start.
+  const last = lastStarted(view, (task.standsFor ?? task).serviceId, task.slot)
+  const left = leftDirectories(view, task).filter((record) => mayLeave(view, task, record))
+  const places = claims.length > 0 ? [own] : [last ? [last] : [], left, view.list('volume').filter(isOfRemoved)]
+  return places.flatMap((some) => (some.length > 0 ? ({ node }) => some.some(({ nodeId }) => nodeId === node.id) : []))
+}
