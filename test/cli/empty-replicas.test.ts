@@ -35,7 +35,6 @@ const SCALES: Readonly<Record<string, (shop: Shop) => ReturnType<Shop['run']>>> 
   'service scale': ({ run }) => run('service scale shop_db=2'),
   'service update': ({ run }) => run('service update -q --replicas 2 shop_db'),
   'stack deploy': ({ deploy }) => deploy(2),
-  up: ({ deploy, file }) => deploy(2, `up -q -f ${file} -p shop`),
 }
 
 for (const [command, scale] of Object.entries(SCALES)) {

@@ -153,13 +153,13 @@ t.test('further replicas, and services that are not tied to their volumes, still
   t.equal(await places(loose, 'a', 'b'), 'n1 n2')
 })
 
-t.test('a reader that runs without the data does not keep volumes from coming together', async (t) => {
+t.test('a reader that may not run beside the data does not keep volumes from coming together', async (t) => {
   const shop = await start(t)
   await shop.deploy(APART)
   await survey(shop, { va: 5, vb: 500 })
   const others = [...APART, service('reader', 'va:ro', { on: '==n3' })]
-  await shop.deploy(others)
-  t.equal(await places(shop, 'a', 'b', 'reader'), 'n1 n2 n3')
+  await shop.submit(others)
+  t.equal(await places(shop, 'a', 'b', 'reader'), 'n1 n2')
   await shop.submit([...others, service('both', 'va vb')])
   await shop.pass(5_000)
   await keep(shop.cluster)
@@ -242,16 +242,18 @@ t.test('a volume that cannot move does not keep the others on a drained node', a
 })
 
 for (const mount of ['va', 'va:ro']) {
-  t.test(`a job with ${mount} runs beside the data, or where it is pinned with a notice`, async (t) => {
+  t.test(`a job with ${mount} runs beside the data, and waits if it is pinned elsewhere`, async (t) => {
     const shop = await start(t)
     const a = service('a', 'va', { on: '==n2' })
     await shop.deploy([a])
     await survey(shop)
-    await shop.deploy([a, job('backup', mount, { on: '==n3' }), job('free', mount, { policy: 'anywhere' })])
+    await shop.submit([a, job('backup', mount, { on: '==n3' }), job('free', mount, { policy: 'anywhere' })])
+    await shop.pass(30_000)
     const [pinned, free] = ['backup', 'free'].map((name) =>
       shop.cluster.tasks(shop.service(name).id).find(({ status }) => status.state === 'complete'),
     )
-    t.match(pinned, { nodeId: 'n3', volumeNotice: /^runs without the data of (n2\/)?va/ })
+    t.equal(pinned, undefined)
+    t.match(waiting(shop, 'backup'), /^waiting for the volume va, which is on node n2: the constraint node.id==n3/)
     t.same([free?.nodeId, free?.volumeNotice], ['n2', undefined])
   })
 }

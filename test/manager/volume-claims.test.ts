@@ -174,8 +174,8 @@ t.test('a reader waits for the node of its writer, and moves there if it came fi
   await c.takeDown('n3')
   t.equal(await places(c), '')
   await c.create('pinned', on(spec([READ]), 'n1'))
-  t.equal(await places(c, 'pinned'), 'n1')
-  t.match(c.running('pinned')[0]?.volumeNotice, 'runs without the data of n3/data')
+  t.equal(await places(c, 'pinned'), '')
+  t.match(waitText(c, 'pinned'), 'waiting for the volume data, which is on node n3')
 })
 
 t.test('a reader does not leave the data for a replica that has written nothing', async (t) => {

@@ -1,12 +1,13 @@
 // Says that a task's constraints keep it from its data (placement/excluded-data.ts), and which commands go on. Pure.
 
 import type { SlotSpec } from '../../../api/mounts/data-mounts.ts'
-import type { Task, Volume } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { projectCommand } from '../../../api/projects/project-command.ts'
 import { isRunService, ownerOfRunService } from '../../../api/projects/run-service.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
-import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
+import { BINDS_LABEL, VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -24,17 +25,17 @@ export interface Exclusion {
 
 /**
  * @param spec of the service that the task belongs to, or stands in for
- * @param isComing whether one of the volumes is moving to a node that suits the task
+ * @param target a node that suits the task, and to which the data is moving
  */
 export function exclusionText(
   view: StoreView,
   task: Task,
   spec: ServiceSpec,
   { name, volumes, writer }: Exclusion,
-  isComing: boolean,
+  target: Node | undefined,
 ): string {
-  const target = isComing && volumes.find(({ move }) => move)?.move?.toNodeId
-  if (target) return `waiting for the volume ${name} to move to node ${nodeName(view, target)}`
+  const what = `the ${isFolder(name) ? 'directory' : 'volume'} ${name}`
+  if (target) return `waiting for ${what} to move to node ${nodeName(view, target.id)}`
   const [volume] = volumes
   const home = volume
     ? view.get('node', volume.nodeId)
@@ -43,8 +44,8 @@ export function exclusionText(
   const place = volume
     ? `is on node ${distinctNodeName(view, volume.nodeId)}`
     : 'its writer is about to create on another node'
-  const cause = `waiting for the volume ${name}, which ${place}: the constraint ${unmet.map(({ text }) => text).join(' and ')} excludes that node`
-  return [cause, ...moveAdvice(view, task, volumes), ...specAdvice(task, spec, unmet)].join('; ')
+  const cause = `waiting for ${what}, which ${place}: the constraint ${unmet.map(({ text }) => text).join(' and ')} excludes that node`
+  return [cause, ...moveAdvice(view, task, volumes), ...specAdvice(task, spec, unmet, isFolder(name) ? BINDS_LABEL : VOLUMES_LABEL)].join('; ')
 }
 
 function moveAdvice(view: StoreView, task: Task, volumes: readonly Volume[]): readonly string[] {
@@ -56,18 +57,20 @@ function moveAdvice(view: StoreView, task: Task, volumes: readonly Volume[]): re
     const group = groupOf(view, volume)
     const isMovable = !volume.move && !unpinnedWriterObstacle(view, group)
     const node = isMovable && nodes.find(({ id }) => !moveObstacle(view, group, id))
+    // Only a command that names a folder moves it.
+    const named = group.find(({ spec }) => isFolder(spec.Name)) ?? volume
     if (node)
       return [
-        `\`swarmctl volume move ${volumeReference(view, volume)} ${nodeReference(view, node.id)}\` brings the data to a node that suits`,
+        `\`swarmctl volume move ${volumeReference(view, named)} ${nodeReference(view, node.id)}\` brings the data to a node that suits`,
       ]
   }
   return []
 }
 
 /** A step and `compose run` take their spec from the files, so an update of the service would not reach them. */
-function specAdvice(task: Task, spec: ServiceSpec, unmet: readonly StoredConstraint[]): readonly string[] {
+function specAdvice(task: Task, spec: ServiceSpec, unmet: readonly StoredConstraint[], label: string): readonly string[] {
   const { Name = '', Labels = {} } = spec
-  const anywhere = `${VOLUMES_LABEL}=anywhere`
+  const anywhere = `${label}=anywhere`
   const update = (...flags: readonly string[]): string =>
     `\`${shellText(['swarmctl', 'service', 'update', '--detach', ...flags, Name])}\``
   const isOfFiles = isRunService(spec) || (task.standsFor !== undefined && !task.oneOff)
@@ -79,6 +82,6 @@ function specAdvice(task: Task, spec: ServiceSpec, unmet: readonly StoredConstra
       : `${update(...unmet.flatMap(({ text }) => ['--constraint-rm', text]))} lets it run beside the data`
   return [
     beside,
-    `${isOfFiles ? `the service's label ${anywhere}` : update('--label-add', anywhere)} lets it run without`,
+    `${isOfFiles ? `the service's label ${anywhere}` : update('--label-add', anywhere)} lets it run without the data`,
   ]
 }

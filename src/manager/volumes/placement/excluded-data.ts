@@ -4,15 +4,19 @@
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
-import type { Task, Volume } from '../../../api/objects.ts'
+import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../../api/mounts/bind-sources.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { folderMark } from '../../tasks/bind-data.ts'
+import { hadContents } from '../../tasks/folder-ties.ts'
+import type { Node, Task, Volume } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeSuitsTask, taskConstraints } from '../../tasks/constraint.ts'
-import { isGlobal, replicas, serviceKind } from '../../tasks/service-settings.ts'
+import { isGlobal, isJob, replicas } from '../../tasks/service-settings.ts'
 import { type Exclusion, exclusionText } from '../advice/exclusion-text.ts'
 import { comingSpec, companionsOf, sharedMounts } from '../claims/companions.ts'
-import { admits, hasLastingSlot, isInService, mayHaveContents, volumeOfSlot } from '../records/volume-users.ts'
+import { admits, hasLastingSlot, isInService, mayHaveContents, usersOf, volumeOfSlot } from '../records/volume-users.ts'
 
 export interface ExcludedData {
   /** why the task waits, and the commands that go on */
@@ -28,15 +32,14 @@ export function excludedData(view: StoreView, given: Task): ExcludedData | undef
   const task = asItsReplica(given)
   const spec = task.standsFor ? comingSpec(view, task) : view.get('service', task.serviceId)?.spec
   if (!spec || isGlobal(spec)) return undefined
-  for (const mount of dataMounts(task)) {
-    const exclusion = needsOthersData(view, task, spec, mount) ? exclusionOf(view, task, mount) : undefined
-    if (!exclusion) continue
-    const isComing = exclusion.volumes.some(
-      ({ move, ...volume }) => move && admits(view, task, { ...volume, nodeId: move.toNodeId }),
-    )
-    return { text: exclusionText(view, task, spec, exclusion, isComing), needsUser: !isComing }
-  }
-  return undefined
+  const [exclusion] = [
+    ...dataMounts(task).flatMap((mount) => (needsOthersData(view, task, spec, mount) && ofVolume(view, task, mount)) || []),
+    ...bindSources(task).flatMap((source) => ofFolder(view, task, spec, source) ?? []),
+  ]
+  if (!exclusion) return undefined
+  const targetIds = exclusion.volumes.flatMap(({ move }) => move?.toNodeId ?? [])
+  const target = suitableNodes(view, task).find(({ id }) => targetIds.includes(id))
+  return { text: exclusionText(view, task, spec, exclusion, target), needsUser: !target }
 }
 
 /** A replica that writes has data of its own, and a slot with a claim waits for that volume anyway. */
@@ -47,13 +50,31 @@ function needsOthersData(view: StoreView, task: Task, spec: ServiceSpec, mount: 
   return labelledToStay(false, mount.labels, spec.Labels, view.cluster()?.spec.Labels) !== false
 }
 
-function exclusionOf(view: StoreView, task: Task, mount: DataMount): Exclusion | undefined {
+function ofVolume(view: StoreView, task: Task, mount: DataMount): Exclusion | undefined {
   const { name } = mount
   if (view.volumesNamed(name).some(({ storage }) => storage === 'shared')) return undefined
   const volumes = volumesWithData(view, mount)
   if (volumes.length > 0) return volumes.some((volume) => admits(view, task, volume)) ? undefined : { name, volumes }
-  const writer = distantWriter(view, task, name)
+  const writer = distantWriter(view, task, mount)
   return writer && { name, volumes, writer }
+}
+
+/** Each node has its own files at a path, and a job may be there for those. So only a task that would find none waits. */
+function ofFolder(view: StoreView, task: Task, spec: ServiceSpec, { path, holdsData }: BindSource): Exclusion | undefined {
+  if (isSystemPath(path) || (holdsData && hasLastingSlot(view, task))) return undefined
+  if (labelledToStay(true, {}, spec.Labels, view.cluster()?.spec.Labels) === false) return undefined
+  const nodes = suitableNodes(view, task)
+  const lacksFiles = (node: Node): boolean =>
+    node.description.BindSources?.[path] === 'missing' || folderMark(node, path) === EMPTY_FOLDER
+  if (nodes.length === 0 || !nodes.every(lacksFiles)) return undefined
+  const isData = (record: Volume): boolean =>
+    isFolder(record.spec.Name) &&
+    overlaps(record.spec.Name, path) &&
+    hadContents(record) &&
+    usersOf(view, record).some(({ service }) => service.spec.Name !== task.serviceName)
+  const volumes = view.list('volume').filter(isData)
+  const [first] = volumes
+  return first && !volumes.some((record) => admits(view, task, record)) ? { name: first.spec.Name, volumes } : undefined
 }
 
 /** The volumes that running replicas write, or else those of stopped ones, or else any with files. */
@@ -71,17 +92,21 @@ function volumesWithData(view: StoreView, { name, source }: DataMount): readonly
 }
 
 /** A service that is about to create the volume, on a node that the task's constraints exclude. */
-function distantWriter(view: StoreView, task: Task, name: string): SlotSpec | undefined {
-  const nodes = view.list('node')
+function distantWriter(view: StoreView, task: Task, { name, writes }: DataMount): SlotSpec | undefined {
   const willWrite = (slot: SlotSpec): boolean => {
     const spec = comingSpec(view, slot)
-    const isRunning = spec !== undefined && serviceKind(spec) === 'replicated' && replicas(spec) > 0
-    return isRunning && sharedMounts(view, slot).some((mount) => mount.writes && mount.name === name)
+    // Two jobs that write may each be meant to have a volume of their own.
+    const counts = spec !== undefined && (isJob(spec) ? !writes : replicas(spec) > 0)
+    return counts && sharedMounts(view, slot).some((mount) => mount.writes && mount.name === name)
   }
   const isDistant = (slot: SlotSpec): boolean => {
-    const homes = nodes.filter((node) => nodeSuitsTask(node, slot))
+    const homes = suitableNodes(view, slot)
     return homes.length > 0 && !homes.some((node) => nodeSuitsTask(node, task))
   }
   const writers = companionsOf(view, task).filter(willWrite)
   return writers.every(isDistant) ? writers[0] : undefined
+}
+
+function suitableNodes(view: StoreView, slot: SlotSpec): readonly Node[] {
+  return view.list('node').filter((node) => nodeSuitsTask(node, slot))
 }
