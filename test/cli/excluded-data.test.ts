@@ -148,7 +148,7 @@ t.test('`run` of a job goes where the volume is now, or waits', async (t) => {
   await finishMove()
   const start = async (key: string): Promise<string> => {
     const context = { view: store, proposer: cluster.log, clock: cluster.clock, random, objectId: random.id() }
-    const id = await cluster.clock.wait(createOneOff(context, idOf(key), {}), 10_000, 'a request')
+    const id = await cluster.clock.wait(createOneOff(context, idOf(key), { Cmd: ['ls'] }), 10_000, 'a request')
     await served.pass(5_000)
     return id
   }
