@@ -9,6 +9,7 @@ import { AwakeClock } from '../../../src/lib/time/awake-clock.ts'
 import { sleep } from '../../../src/lib/time/clock.ts'
 import { ingressNetwork } from '../../../src/manager/addresses/ingress-network.ts'
 import type { ControlContext } from '../../../src/manager/control/context.ts'
+import type { MaintenanceContext } from '../../../src/manager/control/volumes/volume-maintenance.ts'
 import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts'
 import { redirect } from '../../../src/manager/dispatcher/redirect.ts'
 import { Leadership } from '../../../src/manager/leadership.ts'
@@ -19,12 +20,14 @@ import type { Proposer } from '../../../src/manager/store/types.ts'
 import { SmallLog } from '../../manager/support/small-log.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
 import { SIMULATED_STEPS } from '../machine/simulated-backups.ts'
+import type { FileSystem } from '../machine/simulated-folders.ts'
+import { SimulatedRepository } from '../machine/simulated-repository.ts'
 import { SimulatedNetwork } from '../world/network.ts'
 import type { VirtualClock } from '../world/virtual-clock.ts'
-import { type Case, nodesOf } from './case.ts'
+import { type Case, has, nodesOf, servicesOf } from './case.ts'
 import type { CaseKernel } from './case-kernel.ts'
 import { CaseNode, LEADER } from './case-node.ts'
-import { LABELS } from './service-spec.ts'
+import { folderOf, LABELS } from './service-spec.ts'
 
 const ELECTION_MS = 400
 
@@ -39,6 +42,7 @@ export interface CaseClusterOptions {
 export class CaseCluster {
   readonly clock: VirtualClock
   readonly store = new Store()
+  readonly repository = new SimulatedRepository()
   readonly nodes: readonly CaseNode[]
   readonly #options: CaseClusterOptions
   readonly #random: SeededRandom
@@ -58,10 +62,11 @@ export class CaseCluster {
     this.#random = random
     this.#network = network
     this.#log = new SmallLog(store, clock, random.fork())
+    const shared = { clock, network, fail, repository: this.repository, fileServer: new Map() as FileSystem }
     this.nodes = nodesOf(given).map((name) => {
       const reach = (to: string): CaseKernel | undefined =>
         this.passes(name, to) ? this.nodes.find((node) => node.name === to)?.kernel : undefined
-      return new CaseNode({ name, clock, network, reach, random: random.fork(), log: options.log(name), fail })
+      return new CaseNode({ ...shared, name, reach, random: random.fork(), log: options.log(name) })
     })
   }
 
@@ -85,6 +90,13 @@ export class CaseCluster {
     }
   }
 
+  /** The same for a request that asks the nodes. */
+  maintenance(): MaintenanceContext {
+    const loops = this.#leader?.volumes
+    if (!loops) throw new CodedError('NOT_LEADER', 'the cluster has no leader')
+    return { ...this.request(), ...loops, signal: new AbortController().signal }
+  }
+
   start(): void {
     const cluster = aCluster()
     const nodes = this.nodes.map(({ name }, at): Node => {
@@ -95,6 +107,8 @@ export class CaseCluster {
     this.store.restore(0, objects)
     if (this.#options.given.hasLeftovers)
       for (const name of ['old-1', 'old-2']) this.nodes.at(-1)!.volumes.fill(name, {})
+    for (const { name: service } of servicesOf(this.#options.given).filter((one) => has(one, 'bind')))
+      for (const { name, folders } of this.nodes) folders.set(folderOf(service), [{ id: name, name: '', wallMs: 0 }])
     this.#lead()
     for (const node of this.nodes) node.powerOn()
   }

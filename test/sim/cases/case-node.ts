@@ -1,14 +1,18 @@
-// A node of a case: the production agent on a simulated engine, data plane and volumes.
+// A node of a case: the production agent on a simulated engine, data plane, volumes and folders.
 
-import { EMPTY_FOLDER } from '../../../src/api/mounts/bind-sources.ts'
+import { bindSources } from '../../../src/api/mounts/bind-sources.ts'
 import type { Log } from '../../../src/lib/log.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { Agent } from '../../../src/worker/agent.ts'
+import { MemorySealedFiles } from '../../worker/memory-sealed-files.ts'
 import { MemoryWorkerStorage } from '../../worker/memory-worker-storage.ts'
+import { SimulatedBackups } from '../machine/simulated-backups.ts'
 import { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { SimulatedExecutor } from '../machine/simulated-executor.ts'
+import { type FileSystem, SimulatedFolders } from '../machine/simulated-folders.ts'
+import type { SimulatedRepository } from '../machine/simulated-repository.ts'
 import { SimulatedSockets } from '../machine/simulated-sockets.ts'
 import { SimulatedVolumes } from '../machine/simulated-volumes.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
@@ -23,6 +27,8 @@ export interface CaseNodeOptions {
   readonly network: SimulatedNetwork
   readonly random: SeededRandom
   readonly reach: CaseKernelOptions['reach']
+  readonly fileServer: FileSystem
+  readonly repository: SimulatedRepository
   readonly log: Log
   readonly fail: (error: unknown) => void
 }
@@ -32,22 +38,28 @@ export class CaseNode {
   readonly engine: SimulatedEngine
   readonly volumes: SimulatedVolumes
   readonly kernel: CaseKernel
-  /** by path: the database in that folder, '' if it is empty, undefined if it is missing. Any other folder has a few files of this node's own. */
-  readonly databases = new Map<string, string | undefined>()
-  /** by path: how many writes the database in that folder has */
-  readonly writes = new Map<string, number>()
+  readonly folders: SimulatedFolders
   readonly #options: CaseNodeOptions
   readonly #storage = new MemoryWorkerStorage()
+  readonly #sealedFiles = new MemorySealedFiles()
+  readonly #backups: SimulatedBackups
   #isOn = false
   #swarmd: AbortController | undefined
 
   constructor(options: CaseNodeOptions) {
-    const { name, clock, random } = options
+    const { name, clock, random, fileServer, repository } = options
     this.name = name
     this.#options = options
     const description = { Hostname: name, Platform: { OS: 'linux', Architecture: 'x86_64' }, Resources: NODE_SIZE }
     this.engine = new SimulatedEngine({ clock, description })
-    this.volumes = new SimulatedVolumes(this.engine, clock, random.fork())
+    this.folders = new SimulatedFolders(name, clock, fileServer)
+    this.engine.mountError = (task) => {
+      const missing = bindSources(task).find(({ path, isCreated }) => !isCreated && !this.folders.at(path))
+      return missing ? `bind source path does not exist: ${missing.path}` : ''
+    }
+    const transfers = random.fork()
+    this.volumes = new SimulatedVolumes(this.engine, clock, transfers, this.folders)
+    this.#backups = new SimulatedBackups({ host: name, repository, volumes: this.volumes, clock, random: transfers })
     this.kernel = new CaseKernel({ clock, random: random.fork(), engine: this.engine, reach: options.reach })
   }
 
@@ -93,13 +105,9 @@ export class CaseNode {
       dataPlane: this.kernel,
       volumes: this.volumes,
       peerSockets: sockets.of(name, identity),
-      lookAtSources: async (paths) =>
-        Object.fromEntries(paths.map((path) => [path, this.#lacks(path) ? 'missing' : 'local'])),
-      digestSources: async (paths) =>
-        Object.fromEntries(paths.flatMap((path) => (this.#lacks(path) ? [] : [[path, this.#digestOf(path)]]))),
-      largeFolders: () => Object.fromEntries([...this.databases].flatMap(([path, id]) => (id ? [[path, name]] : []))),
-      digestFolder: async (path) =>
-        this.databases.get(path) ? `${this.databases.get(path)}/${this.writes.get(path)}` : undefined,
+      backups: this.#backups,
+      ...this.folders.readers(),
+      sealedFiles: this.#sealedFiles,
       storage: this.#storage,
       clock,
       random: random.fork(),
@@ -111,16 +119,8 @@ export class CaseNode {
       describe: (description) => description,
       onClusterChange: () => {},
     })
+    this.folders.onChange = () => this.hasSwarmd && agent.refreshDescription()
     this.#swarmd = new AbortController()
     agent.run({ signal: this.#swarmd.signal }).catch(fail)
-  }
-
-  #lacks(path: string): boolean {
-    return this.databases.has(path) && this.databases.get(path) === undefined
-  }
-
-  /** A database is too large for a digest. */
-  #digestOf(path: string): string {
-    return this.databases.has(path) ? (this.databases.get(path) ? '' : EMPTY_FOLDER) : this.name
   }
 }

@@ -50,7 +50,7 @@ const RECOVERY_MS = 30_000
 const RETRY_MS = 45_000
 /** An update waits a minute for a program to listen, or for a silent node. So does a job. */
 const LONGEST_WAIT_MS = 90_000
-/** A drain stops its tasks anyway after this time, and a replica leaves the folder of a silent node. */
+/** A drain stops its tasks anyway after this time. */
 const DEADLINE_MS = 300_000
 const RESTART_DELAY_MS = 5_000
 

@@ -1,44 +1,47 @@
-// Generated cases with a database's folder (docs/design/simulator.md#small-cases). SEED and ROUNDS choose others.
+// Cases about where a service's data is (docs/design/simulator.md#folder-cases). SEED and ROUNDS choose other generated ones.
 
-import fc from 'fast-check'
 import t from 'tap'
 import { soakTest } from '../../support/soak.ts'
-import { ANY_FOLDER_CASE, type FolderStep, runFolderCase } from './folder-case.ts'
+import type { FolderCase, FolderStep } from './folder-case.ts'
+import { folderCaseOf, runFolderCase } from './run-folder-case.ts'
 
 t.setTimeout(900_000)
 
-const MOVES: readonly (readonly FolderStep[])[] = [
-  [
-    { kind: 'scale to 2', node: 0 },
-    { kind: 'scale to 1', node: 0 },
-    { kind: 'retire', node: 1 },
-    { kind: 'scale to 2', node: 0 },
-  ],
-  [{ kind: 'move the folder', node: 0 }],
-  [
-    { kind: 'copy the folder', node: 0 },
-    { kind: 'drain and unmount', node: 0 },
-    { kind: 'mount', node: 0 },
-    { kind: 'activate', node: 0 },
-  ],
-  [{ kind: 'remove the service and retire', node: 0 }],
-  [{ kind: 'reset on another node', node: 0 }],
-  [
-    { kind: 'drain', node: 0 },
-    { kind: 'deploy another stack', node: 0 },
-  ],
-]
+const PLAIN = {
+  data: 'folder',
+  program: 'app',
+  replicas: 1,
+  label: 'none',
+  company: 'none',
+  isLarge: false,
+  isCreated: true,
+  ending: 'repair',
+} as const
 
-for (const steps of MOVES)
-  t.test(`${steps.map(({ kind }) => kind).join(', ')}: no check breaks`, async (t) => {
-    t.strictSame(await runFolderCase(steps, false), [], 'guessed')
-    t.strictSame(await runFolderCase(steps, true), [], 'declared')
-  })
+function aCase(given: Partial<FolderCase>, ...kinds: readonly FolderStep['kind'][]): FolderCase {
+  return { ...PLAIN, ...given, steps: kinds.map((kind) => ({ kind, node: 0, seconds: 30 })) }
+}
 
-soakTest('generated moves break no check', async (t) => {
-  const passes = async (steps: readonly FolderStep[], isDeclared: boolean): Promise<boolean> =>
-    (await runFolderCase(steps, isDeclared)).length === 0
-  const options = { seed: Number(process.env.SEED ?? 1), numRuns: Number(process.env.ROUNDS ?? 200), unbiased: true }
-  const { counterexample: found } = await fc.check(fc.asyncProperty(ANY_FOLDER_CASE, fc.boolean(), passes), options)
-  t.equal(found && [JSON.stringify(found), ...(await runFolderCase(...found))].join('\n'), null)
+const CASES = {
+  'any program waits for its folder in a drain, until a printed command': aCase({ ending: 1 }, 'drain'),
+  'each of two databases waits for its folder': aCase({ program: 'postgres', company: 'database' }, 'drain'),
+  'a changed label of its node releases no folder': aCase({}, 'unlabel', 'add a constraint that all meet'),
+  'a task waits for its disk': aCase({ data: 'mount point' }, 'reboot without the disk'),
+  'a node resumes no task without its disk': aCase({ data: 'folder on a disk' }, 'resume without the disk'),
+  'a folder moves with the volume of its replica': aCase({ company: 'volume' }, 'move', 'drain'),
+  'a copy made by hand takes over after `volume use`': aCase({ program: 'declared' }, 'move by hand', 'retire'),
+  'a folder of logs ties nothing': aCase({ data: 'log folder', ending: 0 }, 'drain'),
+  'a backup has the folder': aCase({ company: 'volume' }, 'back up'),
+  'the replicas of a project share their volume': aCase({ data: 'project volume' }, 'scale to 2', 'drain'),
+  'a job gets no empty volume': aCase({ data: 'volume' }, 'run a job'),
+  "a database keeps its image's volume": aCase({ data: 'image volume', program: 'postgres' }, 'crash', 'deploy again'),
+}
+
+for (const [name, given] of Object.entries(CASES))
+  t.test(name, async (t) => t.strictSame(await runFolderCase(given), undefined))
+
+soakTest('generated cases break no check', async (t) => {
+  const first = Number(process.env.SEED ?? 1)
+  for (let seed = first; seed < first + Number(process.env.ROUNDS ?? 200); seed++)
+    t.strictSame(await runFolderCase(folderCaseOf(seed)), undefined, `folder-main.js --seed ${seed} --count 1`)
 })

@@ -14,13 +14,6 @@ export interface Limit {
 
 export const LIMITS: readonly Limit[] = [
   {
-    row: 'A replica leaves its bind-mounted folder',
-    exempts: ['folder-stays'],
-    applies: (service, actions) =>
-      has(service, 'bind') &&
-      (hasAny(actions, 'drain', 'unlabel', 'rebalance', 'move') || faultSeconds(actions) >= 300),
-  },
-  {
     row: 'A new replica whose node falls silent',
     exempts: ['folder-stays'],
     applies: (service, actions) =>

@@ -116,7 +116,7 @@ export async function changeNode(cluster: CaseCluster, id: string, change: Parti
   await updateNode(cluster.request(), observation, id, meta.version, { ...spec, ...change })
 }
 
-async function rebalance(cluster: CaseCluster, Volumes: boolean): Promise<void> {
+export async function rebalance(cluster: CaseCluster, Volumes: boolean): Promise<void> {
   const { store, clock } = cluster
   const map = new ClusterMap()
   for (const _ of map.build(store)) void _

@@ -50,6 +50,6 @@ export function report({ seed, check, text, given }: Finding): string {
 }
 
 /** The seed is mixed, because fast-check draws similar values from neighbouring seeds. */
-function drawing(seed: number): { readonly seed: number; readonly numRuns: 1; readonly unbiased: true } {
+export function drawing(seed: number): { readonly seed: number; readonly numRuns: 1; readonly unbiased: true } {
   return { seed: new SeededRandom(seed).below(2 ** 31), numRuns: 1, unbiased: true }
 }

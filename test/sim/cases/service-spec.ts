@@ -21,7 +21,7 @@ export function serviceSpec(service: NamedService, number: number): ServiceSpec 
   const place = replicas === 'global' ? '{{.Node.Hostname}}' : '{{.Task.Slot}}'
   const Mounts: MountSpec[] = []
   if (traits.includes('volume')) Mounts.push({ Type: 'volume', Source: volumeName(name, place), Target: '/data' })
-  if (traits.includes('bind')) Mounts.push({ Type: 'bind', Source: `/srv/${name}`, Target: '/files' })
+  if (traits.includes('bind')) Mounts.push({ Type: 'bind', Source: folderOf(name), Target: '/files' })
   if (traits.includes('uploads')) Mounts.push({ Type: 'volume', Source: 'uploads', Target: '/uploads' })
   const PublishMode = traits.includes('host port') ? 'host' : 'ingress'
   const pace = { Order: order, Parallelism: parallelism }
@@ -75,6 +75,10 @@ export function withProgram(
 
 export function programOf(image = ''): Program {
   return image.slice(0, image.indexOf(':')) as Program
+}
+
+export function folderOf(service: string): string {
+  return `/srv/${service}`
 }
 
 export function volumeName(service: string, place: string): string {

@@ -115,6 +115,8 @@ export class SimulatedEngine {
   /** ids of the containers that a user has sent a signal: after its restart, an engine shows them as stopped by hand */
   readonly signalled = new Set<string>()
   onResume: (task: Task) => void = () => {}
+  /** why it cannot mount the task's folders now; empty if it can */
+  mountError: (task: Task) => string = () => ''
   /** changes the script of a task's container */
   amend: (task: Task, script: Behaviour) => Behaviour = (_task, script) => script
 

@@ -75,7 +75,8 @@ export class SimulatedExecutor implements Executor {
     const behaviour = this.#engine.behaviourOf(task)
     const missing = await this.#pull(task.spec.ContainerSpec?.Image ?? '', behaviour, signal)
     if (missing) throw taskFailed(missing.problem)
-    if (behaviour.createError) throw taskFailed(behaviour.createError)
+    const refusal = behaviour.createError ?? this.#engine.mountError(task)
+    if (refusal) throw taskFailed(refusal)
     if ((task.spec.ContainerSpec?.Secrets ?? []).length > 0) this.#files.add(task.id)
     await this.#wait(behaviour.createMs ?? DEFAULT_MS.create)
     await this.#engine.thawed()
@@ -120,6 +121,7 @@ export class SimulatedExecutor implements Executor {
       if (refused) this.#waiting?.onChange(refused)
       throw taskFailed(`starting container failed: ${behaviour.startError}`)
     }
+    this.#checkMounts(container.containerId)
     const started = this.#engine.start(container.containerId)
     if (!started) throw preparationLost('starting container failed: No such container')
     return started
@@ -150,6 +152,7 @@ export class SimulatedExecutor implements Executor {
     await this.#engine.thawed()
     this.#check()
     this.#stopped.delete(containerId)
+    this.#checkMounts(containerId)
     const started = this.#engine.restart(containerId)
     if (!started) throw preparationLost('starting container failed: No such container')
     return started
@@ -219,6 +222,12 @@ export class SimulatedExecutor implements Executor {
 
   async sweep(exists: (taskId: string) => boolean): Promise<void> {
     for (const taskId of this.#files) if (!exists(taskId)) this.#files.delete(taskId)
+  }
+
+  #checkMounts(containerId: string): void {
+    const task = this.#engine.taskAt(containerId)
+    const refusal = task && this.#engine.mountError(task)
+    if (refusal) throw taskFailed(`starting container failed: ${refusal}`)
   }
 
   #check(): void {

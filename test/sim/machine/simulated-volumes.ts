@@ -2,6 +2,7 @@
 // when it starts, while it runs, when it ends, and whenever one of them has been read without a pause, so that such a read is always outdated.
 
 import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
+import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { Labels } from '../../../src/api/spec.ts'
 import type { Command, Inventory } from '../../../src/api/volumes/commands.ts'
@@ -33,6 +34,7 @@ import {
 } from '../../../src/worker/volumes/node-volumes.ts'
 import { PauseReaders } from '../../../src/worker/volumes/pause-readers.ts'
 import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
+import type { SimulatedFolders } from './simulated-folders.ts'
 
 export interface Write {
   /** the same in all volumes that the container wrote to at that moment */
@@ -75,6 +77,11 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly tooLarge = new Set<string>()
   /** called when a container with volumes starts, before its first write */
   onStart: (task: Task) => void = () => {}
+  onWrite: (task: Task, write: Write) => void = () => {}
+  /** whether the task's program writes now */
+  isWriting: (task: Task) => boolean = () => true
+  /** called when a copy or a download has become a folder */
+  onFolder: (path: string) => void = () => {}
   /** called when a download has become a volume */
   onRestore: (downloadId: string) => void = () => {}
   readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
@@ -86,8 +93,11 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly #engine: SimulatedEngine
   readonly #clock: Clock
   readonly #random: Random
+  readonly #folders: SimulatedFolders | undefined
 
-  constructor(engine: SimulatedEngine, clock: Clock, random: Random) {
+  /** @param folders without them, bind mounts get no writes */
+  constructor(engine: SimulatedEngine, clock: Clock, random: Random, folders?: SimulatedFolders) {
+    this.#folders = folders
     this.#engine = engine
     this.#clock = clock
     this.#random = random
@@ -95,6 +105,8 @@ export class SimulatedVolumes implements NodeVolumes {
       for (const { name, labels } of state === 'exited' ? [] : dataMounts(task).filter(({ isBind }) => !isBind)) {
         if (!this.volumes.has(name)) this.volumes.set(name, { stamp: random.id(), labels, writes: [] })
       }
+      for (const { Source = '', BindOptions } of state === 'exited' ? [] : (task.spec.ContainerSpec?.Mounts ?? []))
+        if (BindOptions?.CreateMountpoint && !folders?.at(Source)) folders?.set(Source, [])
       if (state === 'created' || dataMounts(task).length === 0) return
       if (state === 'running') {
         this.onStart(task)
@@ -102,6 +114,11 @@ export class SimulatedVolumes implements NodeVolumes {
       } else this.running.delete(task.id)
       this.#write(task)
     }
+  }
+
+  /** The writes in a volume or a folder; undefined if it is missing. */
+  contentsOf(name: string): readonly Write[] | undefined {
+    return this.#foldersFor(name)?.at(name) ?? this.volumes.get(name)?.writes
   }
 
   writersOf(name: string): readonly Task[] {
@@ -140,12 +157,12 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const volume of volumes) await this.#require(volume)
     if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0))
       throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
-    const contents = names.map((name) => [...(this.volumes.get(name)?.writes ?? [])])
+    const contents = names.map((name) => [...(this.contentsOf(name) ?? [])])
     this.#freezes.add(names)
     await sleep(this.#clock, this.#random.float() * Math.min(TRANSFER_MS, maxPauseMs), signal)
     this.#freezes.delete(names)
     signal.throwIfAborted()
-    if (names.some((name, at) => this.volumes.get(name)?.writes.length !== contents[at]!.length))
+    if (names.some((name, at) => this.contentsOf(name)?.length !== contents[at]!.length))
       throw new CodedError('WRITERS_CHANGED', 'a container started or stopped during the copy')
     return contents
   }
@@ -176,6 +193,7 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async absence({ name, stamp, reached }: RequiredVolume): Promise<Absence | undefined> {
+    if (this.#foldersFor(name)) return this.contentsOf(name) ? undefined : 'removed'
     const [found, lineage] = [this.volumes.get(name), this.#update(name)]
     if (!found) return 'removed'
     if (!stampsMatch(found.stamp, stamp)) return 'other'
@@ -224,7 +242,7 @@ export class SimulatedVolumes implements NodeVolumes {
       await sleep(this.#clock, maxPauseMs)
       throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')
     }
-    const lengths = (): string => names.map((name) => this.volumes.get(name)?.writes.length).join()
+    const lengths = (): string => names.map((name) => this.contentsOf(name)?.length).join()
     const before = lengths()
     this.#freezes.add(names)
     const readers = maxPauseMs > 0 ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
@@ -249,7 +267,7 @@ export class SimulatedVolumes implements NodeVolumes {
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS, signal)
     await this.#require(volume)
     signal.throwIfAborted()
-    const read = JSON.stringify(this.volumes.get(volume.name)?.writes)
+    const read = JSON.stringify(this.contentsOf(volume.name))
     if (![...this.#freezes].flat().includes(volume.name))
       for (const task of this.writersOf(volume.name)) this.#write(task)
     if (onRead) {
@@ -289,6 +307,8 @@ export class SimulatedVolumes implements NodeVolumes {
       keepAs,
     } = command
     this.#requireUnwritten(name)
+    const folders = this.#foldersFor(name)
+    if (folders) return void (await this.#installFolder(folders, command))
     if (this.volumes.get(name)?.stamp === stamp) return this.#update(name)
     const copy = this.#take(id, generation)
     const lineage = lineageAfter(command, copy.lineage, this.#now())
@@ -330,6 +350,18 @@ export class SimulatedVolumes implements NodeVolumes {
     if (this.#whole(id).size === 0) this.#copies.delete(id)
   }
 
+  async #installFolder(folders: SimulatedFolders, { volume, generation, keepAs }: Command<'install'>): Promise<void> {
+    const { writes } = this.#take(volume.id, generation)
+    folders.rename(volume.name, keepAs)
+    folders.set(volume.name, writes)
+    this.onFolder(volume.name)
+    await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
+  }
+
+  #foldersFor(name: string): SimulatedFolders | undefined {
+    return isFolder(name) ? this.#folders : undefined
+  }
+
   async #require(volume: RequiredVolume): Promise<void> {
     const absence = await this.absence(volume)
     if (absence) throw volumeGone(volume.name, absence)
@@ -364,6 +396,7 @@ export class SimulatedVolumes implements NodeVolumes {
 
   #vacate(name: string, keepAs: string): void {
     this.#requireUnwritten(name)
+    this.#foldersFor(name)?.rename(name, keepAs)
     const old = this.volumes.get(name)
     if (!old) return
     const isChanged = old.stillWrites !== undefined && old.stillWrites !== old.writes.length
@@ -384,8 +417,14 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   #write(task: Task): void {
-    const write = { id: this.#random.id(), wallMs: this.#clock.wallMs() }
-    for (const name of writtenBy(task)) this.volumes.get(name)?.writes.push({ ...write, name })
+    if (!this.isWriting(task)) return
+    const moment = { id: this.#random.id(), wallMs: this.#clock.wallMs() }
+    for (const name of writtenBy(task)) {
+      const write = { ...moment, name }
+      this.volumes.get(name)?.writes.push(write)
+      this.#foldersFor(name)?.write(name, write)
+      this.onWrite(task, write)
+    }
   }
 }
 

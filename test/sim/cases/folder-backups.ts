@@ -1,0 +1,43 @@
+// Runs a backup in a folder case, and compares its snapshots with what the replicas had written when it began.
+
+import { parseSnapshot } from '../../../src/api/backups/snapshot-tags.ts'
+import { repositoryOf } from '../../../src/manager/backups/repository.ts'
+import { requestRun, runsJson } from '../../../src/manager/control/backups/runs.ts'
+import { setRepository } from '../../../src/manager/control/backups/set-repository.ts'
+import { ACCESS, keysFor } from '../data/backup-operator.ts'
+import { has } from './folder-ledger.ts'
+import { wantedData } from './folder-waits.ts'
+import type { FolderWorld } from './folder-world.ts'
+
+const RUN_MS = 900_000
+const REPOSITORY = { Access: { ...ACCESS, password: 'secret' }, Keys: keysFor('secret') }
+
+export async function checkBackup(world: FolderWorld): Promise<void> {
+  const { cluster, clock, members, given } = world
+  const { store, repository } = cluster
+  if (members.some(({ isOn }) => !isOn)) return
+  await world.settle()
+  if (!repositoryOf(store)) await world.command('backup init', () => setRepository(cluster.maintenance(), REPOSITORY))
+  const due = wantedData(world)
+  let id = ''
+  await world.command('backup run', async () => (id = await requestRun(cluster.request())))
+  const hasEnded = (): boolean => repositoryOf(store)?.run?.id === id && repositoryOf(store)?.run?.endedAt !== ''
+  await clock.until(hasEnded, RUN_MS, 'the end of the backup')
+  const run = runsJson(store).Run!
+  world.trace(`the backup: ${JSON.stringify(run.Volumes)}`)
+  if (run.Failed) {
+    const isSound = members.length === cluster.nodes.length && members.every(({ folders }) => folders.at(world.source) && folders.isMounted)
+    if (isSound) world.breach('backup-is-whole', `the backup fails: ${run.Error ?? JSON.stringify(run.Volumes)}`)
+    return
+  }
+  const stored = [...repository.snapshots.values()].filter((one) => parseSnapshot(one)?.runId === id)
+  const moments = due.map(({ last, service, slot }) => {
+    const snapshot = stored.find(({ writes }) => has(writes, last))
+    if (!snapshot) world.breach('backup-is-whole', `the backup succeeds without ${last.name} of ${service}.${slot}`)
+    return { replica: `${service}.${slot}`, writes: snapshot?.writes ?? [] }
+  })
+  // A container writes to all its mounts at once, so its volume's last write is the last one in its folder too.
+  const [first, second] = moments
+  if (given.company === 'volume' && moments.length === 2 && first!.writes.at(-1)?.id !== second!.writes.at(-1)?.id)
+    world.breach('backup-is-whole', `the snapshots of ${first!.replica} are of different moments`)
+}

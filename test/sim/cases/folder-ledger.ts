@@ -1,0 +1,181 @@
+// What each replica of a folder case has last written, and the checks of that data. They read the disks and the operator's acts, never the
+// cluster's records.
+
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
+import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
+import type { Task } from '../../../src/api/objects.ts'
+import type { Write } from '../machine/simulated-volumes.ts'
+import type { CaseNode } from './case-node.ts'
+import { type FolderCase, isData } from './folder-case.ts'
+
+export type FolderCheck =
+  /** No task starts on other data than its replica last wrote, unless a deliberate act says so. */
+  | 'own-data'
+  /** The replicas of a project's service have one volume. */
+  | 'replicas-share'
+  /** A job or a reader gets no empty volume in place of one with data. */
+  | 'no-stand-in'
+  /** No command deletes a folder's files. */
+  | 'folders-last'
+  /** Only a command that names a folder moves it, and the old one is renamed. */
+  | 'move-is-asked'
+  /** A backup that succeeds has each replica's data, all of one moment. */
+  | 'backup-is-whole'
+  /** A node leaves without force if, and only if, no replica needs its data. */
+  | 'node-is-held'
+  /** A task waits only for data that is out of its reach. */
+  | 'wait-has-cause'
+  /** A wait names its data, and ends with the commands that it prints. None of them is refused. */
+  | 'wait-ends'
+  | 'no-error'
+
+export type Breach = (check: FolderCheck, text: string) => void
+
+/** The data of one replica in one volume or folder. */
+export interface Owned {
+  readonly service: string
+  readonly slot: number
+  readonly last: Write
+  /** where it was written */
+  readonly node: CaseNode
+}
+
+export class FolderLedger {
+  readonly #given: FolderCase
+  readonly #nodes: readonly CaseNode[]
+  readonly #breach: Breach
+  readonly #owned = new Map<string, Owned>()
+  /** the keys whose data the operator has given up */
+  readonly #givenUp = new Set<string>()
+  readonly #released = new Set<string>()
+  /** by key: tells the data that `volume use` has chosen */
+  readonly #chosen = new Map<string, (node: CaseNode, found: readonly Write[]) => boolean>()
+  /** the tasks that run on a sibling's data, each with the name of that data */
+  readonly #borrowers = new Set<string>()
+  /** the writes to folders that the operator has not deleted */
+  readonly #lasting = new Map<string, Write>()
+
+  constructor(given: FolderCase, nodes: readonly CaseNode[], breach: Breach) {
+    this.#given = given
+    this.#nodes = nodes
+    this.#breach = breach
+    for (const node of nodes) {
+      node.volumes.onStart = (task) => this.#starts(node, task)
+      node.volumes.onWrite = (task, write) => this.#writes(node, task, write)
+    }
+  }
+
+  get owned(): readonly Owned[] {
+    return [...this.#owned].flatMap(([key, one]) => (this.#givenUp.has(key) || this.#released.has(one.service) ? [] : one))
+  }
+
+  /** The nodes that have this data under its name, also on a disk that is not mounted. */
+  homesOf({ last }: Owned): readonly CaseNode[] {
+    return this.#nodes.filter(({ folders, volumes }) =>
+      [...folders.all(), [last.name, volumes.contentsOf(last.name)] as const].some(
+        ([name, writes]) => name === last.name && has(writes, last),
+      ),
+    )
+  }
+
+  /** `volume rm --force`. Returns a function that takes the act back, for a refusal. */
+  giveUp(node: CaseNode, name: string): () => void {
+    const keys = this.#keys((one) => one.last.name === name && (one.node === node || this.homesOf(one).includes(node)))
+    const added = keys.filter((key) => !this.#givenUp.has(key))
+    for (const key of added) this.#givenUp.add(key)
+    return () => {
+      for (const key of added) this.#givenUp.delete(key)
+    }
+  }
+
+  /** `volume use`, or a restore of these writes. Returns a function that takes the act back, for a refusal. */
+  choose(node: CaseNode, name: string, writes = node.volumes.contentsOf(name)): () => void {
+    const [keys, last] = [this.#keys((one) => one.last.name === name), writes?.at(-1)]
+    for (const key of keys) this.#chosen.set(key, (at, found) => (last ? has(found, last) : at === node))
+    return () => {
+      for (const key of keys) this.#chosen.delete(key)
+    }
+  }
+
+  /** The service may start on any data from now on. */
+  release(service: string): void {
+    this.#released.add(service)
+  }
+
+  /** The operator deletes these files by hand. */
+  delete(writes: readonly Write[]): void {
+    for (const { id, name } of writes) this.#lasting.delete(`${id} ${name}`)
+    for (const key of this.#keys(({ last }) => has(writes, last))) this.#owned.delete(key)
+  }
+
+  /** The service gets a new name. A single replica must find its data under that one too. */
+  rename(from: string, to: string, isSingle: boolean): void {
+    const old = [...this.#owned].filter(([, { service }]) => service === from)
+    const givenUp = old.some(([key]) => this.#givenUp.has(key) || this.#chosen.has(key))
+    for (const [key, one] of old) {
+      this.#owned.delete(key)
+      if (isSingle && !givenUp && old.every(([, { slot }]) => slot === 1))
+        this.#owned.set(keyOf(to, 1, one.last.name), { ...one, service: to })
+    }
+  }
+
+  checkFolders(): void {
+    const all = this.#nodes.flatMap(({ folders }) => folders.all().flatMap(([, writes]) => writes))
+    const lost = [...this.#lasting.values()].find((write) => !has(all, write))
+    if (lost) this.#breach('folders-last', `no node has a write to ${lost.name} any more`)
+  }
+
+  #starts(node: CaseNode, task: Task): void {
+    const { serviceName, slot, id } = task
+    for (const { name, writes } of dataMounts(task)) {
+      const found = node.volumes.contentsOf(name) ?? []
+      const what = `${serviceName}.${slot} starts on ${node.name} with ${found.length} writes in ${name}`
+      const others = this.owned.filter(({ last }) => last.name === name)
+      if (!writes) {
+        if (!isFolder(name) && found.length === 0 && others.length > 0) this.#breach('no-stand-in', what)
+        continue
+      }
+      const siblings = others.filter((one) => one.service === serviceName && one.slot !== slot)
+      if (this.#given.data === 'project volume' && siblings.some(({ last }) => !has(found, last)))
+        this.#breach('replicas-share', `${what}, without those of another replica`)
+      const key = keyOf(serviceName, slot, name)
+      const own = this.#owned.get(key)
+      const isGivenUp = this.#givenUp.delete(key) || this.#released.has(serviceName)
+      if (!own || has(found, own.last) || isGivenUp || (isFolder(name) && !isData(this.#given))) continue
+      if (this.#chosen.get(key)?.(node, found)) this.#chosen.delete(key)
+      else if (this.#isRuledOut(task, own)) continue
+      else if (this.#mayBorrow(name) && siblings.some(({ last }) => has(found, last)))
+        this.#borrowers.add(`${id} ${name}`)
+      else this.#breach('own-data', `${what}, without its last one on ${own.node.name}`)
+    }
+  }
+
+  #writes(node: CaseNode, { id, serviceName: service, slot }: Task, last: Write): void {
+    if (isFolder(last.name)) this.#lasting.set(`${last.id} ${last.name}`, last)
+    if (!this.#borrowers.has(`${id} ${last.name}`))
+      this.#owned.set(keyOf(service, slot, last.name), { service, slot, last, node })
+  }
+
+  /** Only a constraint on the host name comes from a later deployment. */
+  #isRuledOut({ spec }: Task, own: Owned): boolean {
+    const isExcluded = ({ name }: CaseNode): boolean =>
+      spec.Placement?.Constraints?.includes(`node.hostname!=${name}`) === true
+    return isFolder(own.last.name) && this.#given.label === 'none' && this.homesOf(own).some(isExcluded)
+  }
+
+  #mayBorrow(name: string): boolean {
+    return this.#given.program === 'app' || !isFolder(name)
+  }
+
+  #keys(isMeant: (one: Owned) => boolean): readonly string[] {
+    return [...this.#owned].flatMap(([key, one]) => (isMeant(one) ? key : []))
+  }
+}
+
+export function has(writes: readonly Write[] | undefined, { id, name }: Write): boolean {
+  return writes?.some((one) => one.id === id && one.name === name) === true
+}
+
+function keyOf(service: string, slot: number, name: string): string {
+  return `${service}.${slot} ${name}`
+}

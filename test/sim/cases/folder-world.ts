@@ -1,0 +1,174 @@
+// The cluster of a folder case, and the commands of swarmctl that its operator gives. Each deliberate act is entered in the ledger.
+
+import type { Node, Service } from '../../../src/api/objects.ts'
+import type { ServiceSpec } from '../../../src/api/spec.ts'
+import { CodedError, errorMessage } from '../../../src/lib/errors.ts'
+import { type Log, silentLog } from '../../../src/lib/log.ts'
+import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts'
+import { removeVolume } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { moveVolume } from '../../../src/manager/control/volumes/volumes.ts'
+import { BoundedClock } from './bounded-clock.ts'
+import { CaseCluster } from './case-cluster.ts'
+import type { CaseNode } from './case-node.ts'
+import { type FolderCase, SOURCES } from './folder-case.ts'
+import { type Breach, type FolderCheck, FolderLedger } from './folder-ledger.ts'
+import { OTHER_FOLDER } from './folder-specs.ts'
+import { changeNode, changeService } from './perform.ts'
+
+export interface FolderFailure {
+  readonly check: FolderCheck
+  readonly text: string
+}
+
+/** A node reports its folders and is found to be down within this time. */
+export const SETTLE_MS = 30_000
+const ANSWER_MS = 60_000
+
+export class FolderWorld {
+  readonly given: FolderCase
+  readonly source: string
+  readonly clock = new BoundedClock((text) => this.breach('no-error', text))
+  readonly cluster: CaseCluster
+  readonly ledger: FolderLedger
+  /** the first one */
+  failure: FolderFailure | undefined
+  /** the name of the service that the steps concern */
+  main = 'shop_app'
+  /** the folders that a command has named for a move or a restore */
+  readonly named = new Set<string>()
+  readonly #print: ((line: string) => void) | undefined
+
+  constructor(given: FolderCase, print?: (line: string) => void) {
+    this.given = given
+    this.source = SOURCES[given.data]
+    this.#print = print
+    this.cluster = new CaseCluster({
+      given: { seed: 1, nodes: 3, hasLeftovers: false, services: [], steps: [] },
+      clock: this.clock,
+      log: (who) => this.#logOf(who),
+      fail: (error) => this.breach('no-error', errorMessage(error)),
+    })
+    this.ledger = new FolderLedger(given, this.cluster.nodes, this.breach)
+    for (const node of this.cluster.nodes) this.#equip(node)
+    if (print) this.#traceStore()
+  }
+
+  readonly breach: Breach = (check, text) => {
+    this.trace(`BREAKS ${check}: ${text}`)
+    this.failure ??= { check, text }
+  }
+
+  trace(text: string): void {
+    this.#print?.(`${(this.clock.nowMs() / 1_000).toFixed(3).padStart(8)} ${text}`)
+  }
+
+  /** The nodes that have not been removed. */
+  get members(): readonly CaseNode[] {
+    return this.cluster.nodes.filter(({ name }) => this.cluster.store.get('node', name))
+  }
+
+  get service(): Service {
+    return this.cluster.store.byName('service', this.main)!
+  }
+
+  settle(): Promise<void> {
+    return this.clock.advance(SETTLE_MS)
+  }
+
+  /** Resolves with the refusal; empty if the command has succeeded. */
+  async command(text: string, work: () => Promise<unknown>): Promise<string> {
+    this.trace(`$ ${text}`)
+    try {
+      await this.clock.wait(work(), ANSWER_MS, text)
+      return ''
+    } catch (error) {
+      if (!(error instanceof CodedError)) this.breach('no-error', `${text}: ${errorMessage(error)}`)
+      this.trace(`refused: ${errorMessage(error)}`)
+      return errorMessage(error)
+    }
+  }
+
+  updateNode(name: string, change: Partial<Node['spec']>): Promise<string> {
+    return this.command(`node update ${name} ${JSON.stringify(change)}`, () => changeNode(this.cluster, name, change))
+  }
+
+  updateService(text: string, change: (spec: ServiceSpec) => ServiceSpec, name = this.main): Promise<string> {
+    return this.command(`service update ${text} ${name}`, () => changeService(this.cluster, name, change))
+  }
+
+  constrain(change: (constraints: readonly string[]) => readonly string[], name = this.main): Promise<string> {
+    const { TaskTemplate: task } = this.cluster.store.byName('service', name)!.spec
+    const Constraints = [...new Set(change(task?.Placement?.Constraints ?? []))]
+    const TaskTemplate = { ...task, Placement: { ...task?.Placement, Constraints } }
+    return this.updateService(`constraints ${Constraints.join()}`, (spec) => ({ ...spec, TaskTemplate }), name)
+  }
+
+  move(from: CaseNode, name: string, to: string): Promise<string> {
+    this.named.add(name)
+    const reference = `${from.name}/${name}`
+    return this.command(`volume move ${reference} ${to}`, () => moveVolume(this.cluster.maintenance(), reference, to))
+  }
+
+  use(node: CaseNode, name: string): Promise<string> {
+    const reference = `${node.name}/${name}`
+    const work = (): Promise<unknown> => useVolume(this.cluster.maintenance(), reference)
+    return this.act(`volume use ${reference}`, this.ledger.choose(node, name), work)
+  }
+
+  giveUp(node: CaseNode, name: string, reference = `${node.name}/${name}`): Promise<string> {
+    const work = (): Promise<unknown> => removeVolume(this.cluster.maintenance(), reference, true)
+    return this.act(`volume rm --force ${reference}`, this.ledger.giveUp(node, name), work)
+  }
+
+  /** A command that the ledger already has. */
+  async act(text: string, takeBack: () => void, work: () => Promise<unknown>): Promise<string> {
+    const refusal = await this.command(text, work)
+    if (refusal) takeBack()
+    return refusal
+  }
+
+  #equip({ name, folders, volumes, engine }: CaseNode): void {
+    const { data, isLarge } = this.given
+    folders.areLarge = isLarge
+    const files = data === 'same files' ? [{ id: 'settings', name: this.source, wallMs: 0 }] : []
+    if (this.source.startsWith('/')) folders.set(this.source, files)
+    folders.set(OTHER_FOLDER, [])
+    volumes.isWriting = () => data !== 'empty folder' && data !== 'same files'
+    volumes.onFolder = (path) => {
+      if (!this.named.has(path)) this.breach('move-is-asked', `${path} has come to ${name}`)
+    }
+    engine.amend = ({ jobIteration }, script) =>
+      jobIteration === undefined ? script : { exit: { afterMs: 1_000, code: 0 } }
+    engine.onProgram = ({ serviceName, slot }, { kind }) => {
+      if (kind === 'start' || kind === 'exit') this.trace(`${serviceName}.${slot} on ${name}: ${kind}`)
+    }
+  }
+
+  #logOf(who: string): Log {
+    const error: Log['error'] = ({ err }, text) => this.breach('no-error', `${who}: ${text}: ${errorMessage(err ?? '')}`)
+    const warn: Log['warn'] = (fields, text) => this.trace(`${who}: ${text} ${JSON.stringify(fields)}`)
+    const log: Log = { ...silentLog, warn, error, fatal: error, child: () => log }
+    return log
+  }
+
+  #traceStore(): void {
+    const shown = new Map<string, string>()
+    const show = (id: string, text: string): void => {
+      if (shown.get(id) !== text) this.trace(`  ${text}`)
+      shown.set(id, text)
+    }
+    this.cluster.store.subscribe((events) => {
+      for (const { old, new: next } of events) {
+        if (next?.kind === 'task') {
+          const { id, serviceName, slot, nodeId, status, desiredState } = next
+          if (['new', 'accepted', 'preparing', 'ready', 'starting'].includes(status.state) && !status.error) continue
+          show(id, `task ${serviceName}.${slot} on ${nodeId || '-'} ${status.state}/${desiredState} ${status.error}`)
+        } else if (next?.kind === 'volume') {
+          const { id, nodeId, spec, presence, slots, move, problem } = next
+          const claims = slots.map(({ service, slot }) => `${service}.${slot}`)
+          show(id, `record ${nodeId}/${spec.Name} ${presence} [${claims}] ${move?.phase ?? ''} ${problem?.message ?? ''}`)
+        } else if (old?.kind === 'volume') show(old.id, `record ${old.nodeId}/${old.spec.Name} is gone`)
+      }
+    })
+  }
+}

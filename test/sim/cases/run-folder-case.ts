@@ -1,0 +1,91 @@
+// Runs one folder case, and searches for one that fails.
+
+import fc from 'fast-check'
+import { CLUSTER } from '../../../src/api/settings/cluster.ts'
+import { errorMessage } from '../../../src/lib/errors.ts'
+import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
+import { updateTo } from '../../../src/manager/store/types.ts'
+import { ANY_FOLDER_CASE, type FolderCase } from './folder-case.ts'
+import { has } from './folder-ledger.ts'
+import { companySpec, mainSpec } from './folder-specs.ts'
+import { deploy, performFolderStep } from './folder-steps.ts'
+import { endWaits } from './folder-waits.ts'
+import { type FolderFailure, FolderWorld } from './folder-world.ts'
+import { drawing } from './search.ts'
+
+export interface FolderFinding extends FolderFailure {
+  readonly given: FolderCase
+}
+
+/** Shrinking ends after this many cases. */
+const MOST_SHRINKS = 40
+
+/** Resolves with the first failure; undefined if the case passes. */
+export async function runFolderCase(
+  given: FolderCase,
+  trace?: (line: string) => void,
+): Promise<FolderFailure | undefined> {
+  const world = new FolderWorld(given, trace)
+  await play(world).catch((error: unknown) => world.breach('no-error', errorMessage(error)))
+  return world.failure
+}
+
+export function folderCaseOf(seed: number): FolderCase {
+  return fc.sample(ANY_FOLDER_CASE, drawing(seed))[0]!
+}
+
+/** The smallest case that fast-check reaches from the seed's own, and that breaks the same check. */
+export async function shrinkFolderCase(seed: number, finding: FolderFinding): Promise<FolderFinding> {
+  let smallest = finding
+  let runs = 0
+  const holds = async (given: FolderCase): Promise<boolean> => {
+    const found = ++runs > MOST_SHRINKS ? undefined : await runFolderCase(given)
+    if (found?.check !== finding.check) return true
+    smallest = { ...found, given }
+    return false
+  }
+  await fc.check(fc.asyncProperty(ANY_FOLDER_CASE, holds), drawing(seed))
+  return smallest
+}
+
+async function play(world: FolderWorld): Promise<void> {
+  const { given, cluster, clock } = world
+  await setUp(world)
+  for (const step of given.steps) {
+    await performFolderStep(world, step)
+    await clock.advance(step.seconds * 1_000)
+    for (const { volumes } of cluster.nodes) volumes.work()
+    if (world.failure) return
+  }
+  await endWaits(world)
+  world.ledger.checkFolders()
+  checkOldFolders(world)
+}
+
+async function setUp(world: FolderWorld): Promise<void> {
+  const { given, cluster, clock } = world
+  cluster.start()
+  await clock.advance(1_000)
+  await world.command('swarm update --resume', () => {
+    const own = cluster.store.cluster()!
+    const Labels = { ...own.spec.Labels, [CLUSTER.resume.label]: 'true' }
+    return cluster.request().proposer.propose([updateTo({ ...own, spec: { ...own.spec, Labels } })])
+  })
+  await world.command('network create net', () => createNetwork(cluster.request(), { Name: 'net' }))
+  for (const spec of [mainSpec(given, world.main), companySpec(given)]) {
+    if (!spec) continue
+    const refusal = await deploy(world, spec)
+    if (refusal) throw new Error(refusal)
+    await world.settle()
+  }
+}
+
+/** After a move, no other node has the data under its name, unless the operator has copied it there. */
+function checkOldFolders({ given, members, source, named, breach }: FolderWorld): void {
+  if (!named.has(source) || given.data === 'shared folder' || given.steps.some(({ kind }) => kind.endsWith('by hand'))) return
+  const reachable = members.filter(({ isOn }) => isOn).map(({ name, folders }) => ({ name, writes: folders.at(source) }))
+  for (const { name, writes: [first] = [] } of reachable) {
+    const twin = first?.wallMs && reachable.find((other) => other.name !== name && has(other.writes, first))
+    if (twin) breach('move-is-asked', `both ${name} and ${twin.name} have ${source} after its move`)
+  }
+}

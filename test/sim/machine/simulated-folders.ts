@@ -1,0 +1,111 @@
+// The folders of a simulated machine that tasks bind: on its root disk, on a data disk that may not be mounted, or on a file server.
+// Like a volume, a folder is the list of all writes to it.
+
+import { EMPTY_FOLDER, isWithin } from '../../../src/api/mounts/bind-sources.ts'
+import type { BindSourceState } from '../../../src/api/spec.ts'
+import type { Clock } from '../../../src/lib/time/clock.ts'
+import { QUIET_MS } from '../../../src/worker/docker/bind-contents.ts'
+import type { SourceReaders } from '../../../src/worker/tasks/source-describer.ts'
+import type { Write } from './simulated-volumes.ts'
+
+export const MOUNT_POINT = '/mnt/disk'
+export const FILE_SERVER = '/net'
+
+/** by path */
+export type FileSystem = Map<string, Write[]>
+
+export class SimulatedFolders {
+  /** Whether a folder with files is too large for a digest. */
+  areLarge = false
+  isMounted = true
+  /** called when a folder changes whose digest the node has reported */
+  onChange: () => void = () => {}
+  readonly #host: string
+  readonly #clock: Clock
+  readonly #root: FileSystem = new Map([[MOUNT_POINT, []]])
+  readonly #disk: FileSystem = new Map([[MOUNT_POINT, []]])
+  readonly #server: FileSystem
+  readonly #changedMs = new Map<string, number>()
+  readonly #watched = new Set<string>()
+  #large: Readonly<Record<string, string>> = {}
+
+  /** @param server what all machines have mounted at FILE_SERVER */
+  constructor(host: string, clock: Clock, server: FileSystem) {
+    this.#host = host
+    this.#clock = clock
+    this.#server = server
+  }
+
+  /** undefined if the folder is missing */
+  at(path: string): Write[] | undefined {
+    return this.#fileSystemOf(path).get(path)
+  }
+
+  /** Also those on a disk that is not mounted, and those that it hides. */
+  all(): readonly (readonly [path: string, writes: readonly Write[]])[] {
+    return [...this.#root, ...this.#disk, ...this.#server]
+  }
+
+  /** Creates, replaces or deletes a folder. */
+  set(path: string, writes: readonly Write[] | undefined): void {
+    if (writes) this.#fileSystemOf(path).set(path, [...writes])
+    else this.#fileSystemOf(path).delete(path)
+    this.#changed(path)
+  }
+
+  write(path: string, write: Write): void {
+    this.at(path)?.push(write)
+    this.#changed(path)
+  }
+
+  /** Gives the folder the first free name that begins with `keepAs`. */
+  rename(path: string, keepAs: string): void {
+    const writes = this.at(path)
+    if (!writes) return
+    let free = keepAs
+    for (let number = 2; this.at(free); number++) free = `${keepAs}-${number}`
+    this.set(free, writes)
+    this.set(path, undefined)
+  }
+
+  readers(): SourceReaders {
+    return {
+      lookAtSources: async (paths) => Object.fromEntries(paths.map((path) => [path, this.#stateOf(path)])),
+      digestSources: async (read, unread) => this.#digests(read, unread),
+      largeFolders: () => this.#large,
+    }
+  }
+
+  #fileSystemOf(path: string): FileSystem {
+    if (isWithin(path, FILE_SERVER)) return this.#server
+    return this.isMounted && isWithin(path, MOUNT_POINT) ? this.#disk : this.#root
+  }
+
+  #stateOf(path: string): BindSourceState {
+    return !this.at(path) ? 'missing' : isWithin(path, FILE_SERVER) ? 'network' : 'local'
+  }
+
+  /** Follows BindContents. */
+  #digests(read: readonly string[], unread: readonly string[]): Readonly<Record<string, string>> {
+    const digests = [...read, ...unread].map((path) => [path, this.#digestOf(path)] as const)
+    const told = digests.filter(([path, digest]) => digest === EMPTY_FOLDER || read.includes(path))
+    this.#watched.clear()
+    for (const [path, digest] of told) if (digest) this.#watched.add(path)
+    this.#large = Object.fromEntries(read.flatMap((path) => (this.#isLarge(path) ? [[path, this.#host]] : [])))
+    return Object.fromEntries(told)
+  }
+
+  #digestOf(path: string): string {
+    const isBusy = this.#clock.nowMs() - (this.#changedMs.get(path) ?? -Infinity) < QUIET_MS
+    return isBusy || this.#isLarge(path) ? '' : (this.at(path)?.at(-1)?.id ?? EMPTY_FOLDER)
+  }
+
+  #isLarge(path: string): boolean {
+    return this.areLarge && Boolean(this.at(path)?.length)
+  }
+
+  #changed(path: string): void {
+    this.#changedMs.set(path, this.#clock.nowMs())
+    if (this.#watched.delete(path)) this.onChange()
+  }
+}
