@@ -293,6 +293,8 @@ export interface Service extends Base {
    * with empty volumes: one that has had several replicas from its start was meant that way.
    */
   readonly wasSingle?: true
+  /** undefined unless a database server of the service has its directory in a `VOLUME` of its image */
+  readonly databaseVolumes?: DatabaseVolumes | undefined
   /** The `pre_start` step that this job runs; undefined for any other service. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
   /** Set if the service is the job of a one-off command. Such a job is not part of its stack's releases either. */
@@ -321,6 +323,13 @@ export interface ServiceStop {
   readonly index: number
   /** replaces the grace period of the tasks; 0 kills them */
   readonly graceMs?: number
+}
+
+/** The tasks get a named volume at each path (api/mounts/database-volumes.ts). */
+export interface DatabaseVolumes {
+  readonly paths: readonly string[]
+  /** The paths are those of a removed service of this name, and no task has confirmed them yet. */
+  readonly isInherited?: true
 }
 
 export interface JobStatus {

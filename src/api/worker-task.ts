@@ -17,6 +17,8 @@ export interface AssignmentMarks {
   readonly sharedPlaces?: readonly string[]
   /** The task is stopping, and its successor starts only after its end. A client that reads nothing then delays the stop only briefly. */
   readonly hasWaitingSuccessor?: true
+  /** If the task is a database server with its directory in a `VOLUME` of its image, it gets a named volume there. Set until it runs. */
+  readonly keepsDatabase?: true
 }
 
 /** A task in an assignment. */

@@ -1,6 +1,7 @@
 // The loops that every leader runs. When a manager loses the leadership, their signal aborts, and the next leader
 // starts its own loops from the state in the store.
 
+import { DatabaseVolumeKeeper } from './volumes/claims/database-volume-keeper.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { AuditTrimmer } from './audit/audit-trimmer.ts'
 import { RootRotation } from './ca/root-rotation.ts'
@@ -61,6 +62,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ProjectClaims(),
     new VolumeOwners(),
     new HostnameKeeper(),
+    new DatabaseVolumeKeeper(),
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),

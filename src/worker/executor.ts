@@ -47,6 +47,8 @@ export interface ObservedContainer {
   readonly exposedPorts?: readonly number[]
   /** set if the container has `pre_stop` hooks; valid once it has started */
   readonly hasPreStop?: true
+  /** set if the container can write to volumes; `anonymous` if the engine has named at least one of them */
+  readonly volumes?: 'named' | 'anonymous'
 }
 
 /** The engine's health checks that have failed in a row. */
@@ -105,6 +107,8 @@ export interface Databases {
   ): Promise<readonly ServerContainer[]>
   /** Makes the engine refuse to start an exited container. Does nothing if it runs. */
   disable(containerId: string): Promise<void>
+  /** Moves the data of an exited container into the task's named volumes, and disables it. undefined if the engine has no anonymous ones. */
+  keep?(task: Task, containerId: string): Promise<void>
 }
 
 /** A task with all objects that its container needs. */

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path/posix'
 import { engineFields } from '../services/container-labels.ts'
 import type { ContainerSpec, Labels, MountSpec, TaskSpec } from '../spec.ts'
-import { IMAGE_VOLUME_LABEL, packedMounts } from '../stacks/project-files.ts'
+import { DATABASE_VOLUME_LABEL, IMAGE_VOLUME_LABEL, packedMounts } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { anonymousVolume } from '../volumes/project-names.ts'
 
@@ -13,7 +13,8 @@ import { anonymousVolume } from '../volumes/project-names.ts'
 export const SCRATCH = /(^|[/._-])(node_modules|vendor|venv|te?mp|cache|run|logs?)([/._-]|$)/
 
 export function isImageVolume({ VolumeOptions }: MountSpec): boolean {
-  return VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined
+  const labels = VolumeOptions?.Labels
+  return (labels?.[IMAGE_VOLUME_LABEL] ?? labels?.[DATABASE_VOLUME_LABEL]) !== undefined
 }
 
 /** The `VOLUME`s of its image that the container lists as mounts. */

@@ -122,9 +122,9 @@ export const SERVICE = {
   }),
   imageVolumes: row({
     label: 'io.swarmctl.image-volumes',
-    help: 'whether data in a `VOLUME` of the image outlives the task, in a stack; `up` sets keep',
+    help: 'whether data in a `VOLUME` of the image outlives the task; keep works in a stack, and `up` sets it',
     format: oneOf('keep', 'drop'),
-    unset: 'it does only in a volume that `up` has made',
+    unset: 'it does for the directory of a database server, and in a volume that `up` has made',
     role: 'deployer',
   }),
   database: row({

@@ -4,6 +4,7 @@ import { LEVELS } from '../feature-levels.ts'
 import { ACCESS_LABEL_PREFIX } from '../rbac/remote-access.ts'
 import {
   FILLED_FROM_LABEL,
+  DATABASE_VOLUME_LABEL,
   IMAGE_VOLUME_LABEL,
   PROJECT_NODE_ID_LABEL,
   PROJECT_NODE_LABEL,
@@ -75,6 +76,14 @@ export const WRITTEN: readonly Setting[] = [
     label: IMAGE_VOLUME_LABEL,
     scopes: ['volume'],
     help: 'the `VOLUME` of an image whose data the volume keeps',
+    format: ANY_TEXT,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: DATABASE_VOLUME_LABEL,
+    scopes: ['volume'],
+    help: 'outside a project: the `VOLUME` of an image whose database the volume keeps',
     format: ANY_TEXT,
     role: 'deployer',
     writer: 'swarmctl',

@@ -12,6 +12,8 @@ export const PROJECT_PATH_LABEL = 'io.swarmctl.project-path'
 export const FILLED_FROM_LABEL = 'io.swarmctl.filled-from'
 /** Label of a volume that stands for a `VOLUME` of an image: its path in the container. */
 export const IMAGE_VOLUME_LABEL = 'io.swarmctl.image-volume'
+/** Like `IMAGE_VOLUME_LABEL`, for a volume that the cluster has given a database server outside a project. */
+export const DATABASE_VOLUME_LABEL = 'io.swarmctl.database-volume'
 /** Label of a service whose project stays on one node: that node's host name when it was chosen. */
 export const PROJECT_NODE_LABEL = 'io.swarmctl.project-node'
 /** Label of such a service: that node's id, if its name has meant another node before. */

@@ -1,6 +1,7 @@
 // The assignments that one node has received, and the difference to what it must receive next. Pure bookkeeping for the
 // node's session.
 
+import { withDatabaseMark } from './database-assignment.ts'
 import { DATABASE_LABEL } from '../../api/database/role.ts'
 import type { Assigned, AssignedKey } from '../../api/messages/dispatcher.ts'
 import {
@@ -238,7 +239,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    set.push({ kind: 'task', task: { ...withHostname(task), serviceLabels, ...added } })
+    set.push({ kind: 'task', task: withDatabaseMark(view, { ...withHostname(task), serviceLabels, ...added }) })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

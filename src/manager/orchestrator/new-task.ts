@@ -1,5 +1,6 @@
 // Creates tasks from a service's current spec.
 
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Cluster, Service, Task, TaskOrigin, Turn } from '../../api/objects.ts'
@@ -33,7 +34,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
   const { spec } = service
   const { id, slot, nodeId, desiredState, origin, startAfter = '', failures = 0 } = request
   const time = formatTime(nowMs)
-  const template = spec.TaskTemplate ?? {}
+  const template = taskSpecOf(service)
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
   const detail = origin.detail?.slice(0, MAX_DETAIL)
   const standsFor = standInOf(service)

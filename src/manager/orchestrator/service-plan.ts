@@ -1,6 +1,7 @@
 // Collects the changes of one pass over a service. A pass writes each task and the service at most once; further changes wait for the next
 // pass, which follows as soon as these changes are applied.
 
+import { withVolumeOfSlot } from '../tasks/database-volumes.ts'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
@@ -357,7 +358,7 @@ export class ServicePlan {
   /** @param before the task that the slot had until now; the new task gets its version if the slot keeps that */
   create(request: Omit<NewTask, 'id'>, before?: Task): Change {
     const kept = before && this.keepsVersion(before) ? asOfTask(this.service, before) : undefined
-    const service = kept ?? this.service
+    const service = withVolumeOfSlot(this.#view, kept ?? this.service, request.slot)
     this.#isIrreversible ||= this.isMigration
     const bare = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
     const log = continuedLog(service, bare, before ?? this.#view.get('task', request.origin.predecessorId ?? ''))

@@ -1,6 +1,7 @@
 // Stored objects as Docker's JSON, with fields in Docker's order. Specs are stored in Docker's format already
 // (decode.ts and defaults.ts), so they are copied.
 
+import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
 import { followsLostNode } from '../../api/convergence/message-facts.ts'
 import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { pressureText } from '../../api/nodes/disk-pressure.ts'
@@ -198,7 +199,7 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
     Labels: {},
-    Spec: stored.spec,
+    Spec: withoutDatabaseVolumes(stored.spec),
     ...(stored.serviceId === '' ? {} : { ServiceID: stored.serviceId }),
     ...(stored.slot === 0 ? {} : { Slot: stored.slot }),
     ...(stored.nodeId === '' ? {} : { NodeID: stored.nodeId }),

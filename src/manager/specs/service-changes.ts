@@ -1,5 +1,6 @@
 // Checks a service's spec and builds the transaction that stores it. Requests and releases both write services this way.
 
+import { withInheritedVolumes } from '../tasks/database-volumes.ts'
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import { paddedLogin } from '../../api/images/registry-login.ts'
@@ -88,7 +89,8 @@ export function creationOf(view: StoreView, service: Service): Transaction {
       'ALREADY_EXISTS',
       `name conflicts with an existing object: service ${spec.Name} already exists`,
     )
-  return [...checks, { kind: 'create', object: withRoutesChecked(view, withSchedule(view, undefined, service)) }]
+  const routed = withRoutesChecked(view, withSchedule(view, undefined, service))
+  return [...checks, { kind: 'create', object: withInheritedVolumes(wholeView(view), routed) }]
 }
 
 /** @throws {CodedError} if `next` refers to a missing object, or one of its ports or routes is taken */

@@ -1,5 +1,6 @@
 // Reads the settings for a slot's volumes, such as the number of copies, from the labels of the cluster, the service and its mounts.
 
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import type { DataMount, SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Service, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
@@ -15,9 +16,10 @@ export function labelsOf(mount: Pick<DataMount, 'labels'>, volume: Volume | unde
 }
 
 /** The spec and labels that the slot's next task will have. */
-export function slotOf({ id, spec }: Pick<Service, 'id' | 'spec'>, slot: number): SlotSpec {
+export function slotOf(service: Pick<Service, 'id' | 'spec' | 'databaseVolumes'>, slot: number): SlotSpec {
+  const { id, spec } = service
   return {
-    spec: spec.TaskTemplate ?? {},
+    spec: taskSpecOf(service),
     serviceId: id,
     serviceName: spec.Name ?? '',
     serviceLabels: spec.Labels ?? {},

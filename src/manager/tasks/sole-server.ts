@@ -1,5 +1,6 @@
 // Tells whether a service is a database whose old and new task would have the same directory, so that they must not run at once.
 
+import { databaseVolumesOf, taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import { isPerTask, writtenMounts } from '../../api/mounts/data-mounts.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
@@ -10,6 +11,9 @@ import { serviceRole } from './service-role.ts'
 
 /** @param spec the service's present spec, or its next one */
 export function isSoleServer(view: StoreView, spec: ServiceSpec): boolean {
+  // Two servers on one directory would destroy it, and in Swarm each has its own, whatever the labels allow.
+  const { databaseVolumes } = view.byName('service', spec.Name ?? '') ?? {}
+  if (databaseVolumesOf(taskSpecOf({ spec, databaseVolumes }).ContainerSpec).length > 0) return true
   const role = serviceRole(view, spec)
   if (!role?.place) return role !== undefined && keepsImageData(spec)
   const { mount, path } = role.place

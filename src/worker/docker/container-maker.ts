@@ -17,7 +17,8 @@ import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import { CREATE_MOUNTPOINT_API } from './engine-features.ts'
 import { hookPlan } from './hook-plan.ts'
-import { requireSameVolumes, withKeptVolumes } from './image-volumes.ts'
+import { withNamedVolumes } from './database-volumes.ts'
+import { requireSameVolumes } from './image-volumes.ts'
 import type { NetworkFiles } from './network-files.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
 import { HOSTNAME_LENGTH } from './step-containers.ts'
@@ -63,7 +64,7 @@ export class ContainerMaker {
     const { requests, tracker, hooks, logOptions } = this.#options
     await requirePlainVolumes(this.#engine, task, expanded)
     await requireSameVolumes(this.#engine, task, expanded)
-    const spec = await withKeptVolumes(this.#engine, task, expanded)
+    const spec = await withNamedVolumes(this.#engine, task, expanded)
     const hasBegunSteps = resolved.isFetched && (await hooks.hasBegunSteps(task.id))
     if (hasBegunSteps && (await hasAnonymousVolume(this.#engine, spec)))
       throw taskFailed('the container was removed, and with it the anonymous volumes that pre_start has filled')

@@ -1,5 +1,7 @@
 // Finds the database servers among all containers of the engine, whoever has started them.
 
+import type { Task } from '../../api/objects.ts'
+import { keepDatabase } from './database-volumes.ts'
 import { realpath } from 'node:fs/promises'
 import { posix } from 'node:path'
 import type Docker from 'dockerode'
@@ -67,6 +69,10 @@ export class EngineDatabases implements Databases {
       return [{ containerId: Id, directory, name, taskId: Labels?.[TASK_ID_LABEL] }]
     })
     return (await Promise.all(servers).finally(() => done.abort())).flat()
+  }
+
+  keep(task: Task, containerId: string): Promise<void> {
+    return keepDatabase(this.#engine.docker(), task, containerId, () => this.disable(containerId))
   }
 
   /** Unlike a removal, this keeps the container's log and files. */

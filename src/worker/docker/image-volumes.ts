@@ -16,6 +16,8 @@ import { declaredVolumes } from './declared-volumes.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 
+export type NamedMount = MountSpec & { readonly Source: string }
+
 type Replica = Pick<Task, 'serviceId' | 'serviceName' | 'serviceLabels' | 'slot'>
 
 /** @throws {CodedError} TASK_FAILED if the task would start without its data, because its image has moved a `VOLUME` */
@@ -42,14 +44,18 @@ async function holdsData(docker: Docker, replica: Replica, path: string): Promis
   const name = last
     ? last.Mounts.find(({ Destination }) => Destination === path)?.Name
     : slotVolumeName(imageVolumeMount(serviceLabels[STACK_LABEL] ?? '', serviceName, path).Source ?? '', slot)
-  const volume = name && (await docker.getVolume(encodeURIComponent(name)).inspect().catch(unlessGone))
+  return name !== undefined && hasFiles(docker, name)
+}
+
+export async function hasFiles(docker: Docker, name: string): Promise<boolean> {
+  const volume = await docker.getVolume(encodeURIComponent(name)).inspect().catch(unlessGone)
   if (!volume) return false
   // A folder that cannot be read may hold data.
   return (await readdir(volume.Mountpoint).catch(() => undefined))?.length !== 0
 }
 
 /** The replica's newest container that has run on this node. */
-async function lastContainer(docker: Docker, replica: Replica): Promise<Docker.ContainerInfo | undefined> {
+export async function lastContainer(docker: Docker, replica: Replica): Promise<Docker.ContainerInfo | undefined> {
   const { serviceId, serviceName, slot } = replica
   const filters = { label: [`com.docker.swarm.service.id=${serviceId}`] }
   return (await docker.listContainers({ all: true, filters }))
@@ -73,20 +79,23 @@ export async function withKeptVolumes(engine: EngineClient, task: Task, spec: Co
     const wanted = imageVolumeMount(stack, serviceName, path)
     const mount = { ...wanted, Source: slotVolumeName(wanted.Source ?? '', slot) }
     const found = await docker.getVolume(encodeURIComponent(mount.Source)).inspect().catch(unlessGone)
-    // The name alone must not give a task another stack's data, or a volume with options.
-    if (found && (found.Labels?.[STACK_LABEL] !== stack || Object.keys(found.Options ?? {}).length > 0)) continue
-    if (choice === 'keep') mounts.push(await withEarlierData(docker, task, mount))
+    if (found && !isOfStack(found, stack)) continue
+    if (choice === 'keep') mounts.push(await withDataOf(docker, await lastContainer(docker, task), mount))
     else if (found?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined) mounts.push(mount)
   }
   return withImageVolumes(spec, mounts)
+}
+
+/** The name alone must not give a task another stack's data, or a volume with options. */
+export function isOfStack({ Labels, Options }: Docker.VolumeInspectInfo, stack: string | undefined): boolean {
+  return Labels?.[STACK_LABEL] === stack && Object.keys(Options ?? {}).length === 0
 }
 
 /**
  * Moves the data of the predecessor's anonymous volume into the named one. The predecessor may still run: its mount follows the directory.
  * If the directory cannot be moved, the task mounts the anonymous volume itself, as Compose does.
  */
-async function withEarlierData(docker: Docker, task: Task, mount: MountSpec & { Source: string }): Promise<MountSpec> {
-  const last = await lastContainer(docker, task)
+export async function withDataOf(docker: Docker, last: Pick<Docker.ContainerInfo, 'Mounts'> | undefined, mount: NamedMount): Promise<MountSpec> {
   const { Name = '' } = last?.Mounts.find(({ Destination }) => Destination === mount.Target) ?? {}
   const earlier = isAnonymousName(Name) ? await docker.getVolume(Name).inspect().catch(unlessGone) : undefined
   if (!earlier) return mount

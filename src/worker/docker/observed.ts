@@ -1,5 +1,6 @@
 // Turns the engine's JSON of a container into an ObservedContainer.
 
+import { isAnonymousName } from '../../api/volumes/project-names.ts'
 import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import { checkIntervalMs } from '../../api/tasks/early-health.ts'
@@ -88,6 +89,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
   const failedCheck = failedCheckOf(container)
   const streak = streakOf(container)
   const LimitBytes = container.HostConfig?.Memory ?? 0
+  const volumes = (container.Mounts ?? []).flatMap(({ Name, RW }) => (RW && Name) || [])
   const kill = stateOf(state) === 'exited' ? memory?.killIn(container.Id, LimitBytes) : undefined
   return {
     taskId: container.Config.Labels?.[TASK_ID_LABEL] ?? '',
@@ -105,6 +107,7 @@ export function observed(container: InspectedContainer, memory?: Pick<MemoryWatc
     ...((kill ?? state.OOMKilled) && { outOfMemory: kill ?? { LimitBytes } }),
     ...(tcp.length > 0 && { exposedPorts: tcp.map((key) => Number.parseInt(key, 10)) }),
     ...(container.Config.Labels?.[PRE_STOP_MARK] === 'true' && { hasPreStop: true }),
+    ...(volumes.length > 0 && { volumes: volumes.some(isAnonymousName) ? 'anonymous' : 'named' }),
     ports: [
       ...bindingsOf(container.NetworkSettings.Ports ?? {}),
       ...portsOf(container.Config.Labels?.[ENDPOINT_PORTS_KEY]).map(

@@ -1,13 +1,12 @@
 // One database server at a time: if a task is a server, this looks for another one on its directory, before each start and while it runs.
 // The lock file of a server does not help, because it names a process that no other container can see.
 
+import { hasOwnMount } from '../../api/mounts/database-volumes.ts'
 import { databaseLabel } from '../../api/database/role.ts'
 import { mountAt } from '../../api/mounts/data-mounts.ts'
 import { isOneShotAssignment, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
-import { SERVICE } from '../../api/settings/services.ts'
-import { settingValue } from '../../api/settings/setting.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
 import type { AssignedTask } from '../../api/worker-task.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
@@ -58,11 +57,12 @@ export class ServerWatch {
     return this.#directory !== undefined
   }
 
-  /** The target of the mount with the data; undefined unless this node has guessed a server. Managers read a label themselves. */
+  /** The target of the mount with the data, unless managers can read it from the label: they do not see a `VOLUME` of the image. */
   get target(): string | undefined {
     const { task, taskOf } = this.#options
     const directory = this.#directory
-    return directory?.saidBy === 'guess' && !onlyPrepares(directory, taskOf(task.id)) ? directory.target : undefined
+    if (!directory || onlyPrepares(directory, taskOf(task.id))) return undefined
+    return directory.saidBy === 'guess' || !hasOwnMount(task.spec, directory.target) ? directory.target : undefined
   }
 
   get subpath(): string | undefined {
@@ -145,8 +145,8 @@ export class ServerWatch {
 }
 
 /** Other tasks need no watch, which saves a request at each start. */
-export function mayKeepData(task: Task): boolean {
-  return writesToMount(task) || settingValue(SERVICE.imageVolumes, task.serviceLabels) === 'keep'
+export function mayKeepData(task: Task, { volumes }: ObservedContainer): boolean {
+  return writesToMount(task) || volumes !== undefined
 }
 
 /** Whether the container is a server, and another one runs on its directory. */

@@ -1,6 +1,8 @@
 // Keeps two containers from writing to the same data: a task waits for the writer before it, and the container of an ended task gives way
 // if somebody has started it again.
 
+import { DataHandover } from './data-handover.ts'
+import type { Step } from './next-step.ts'
 import { overlaps } from '../../api/mounts/bind-sources.ts'
 import { writtenData } from '../../api/mounts/written-places.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
@@ -32,9 +34,16 @@ export class WriterGuard {
   /** The containers that somebody has started again after their end. Their tasks ignore that until a successor needs the data. */
   readonly #startedAgain = new Map<TaskEntry, ObservedContainer>()
   readonly #serverStarts = new KeyedMutex()
+  readonly #handover: DataHandover
 
   constructor(options: WriterGuardOptions) {
     this.#options = options
+    this.#handover = new DataHandover(options)
+  }
+
+  /** Whether the task's end must wait until its data is in its named volume. */
+  holdsBackEnd(entry: TaskEntry, step: Step): boolean {
+    return this.#handover.holdsBack(entry, step)
   }
 
   startedAgain(entry: TaskEntry, container: ObservedContainer): void {
@@ -77,7 +86,7 @@ export class WriterGuard {
   watchServer(entry: TaskEntry): void {
     const { task, status, container } = entry
     if (container === 'unknown') return
-    if (!task || !mayKeepData(task) || container === 'absent' || isTerminal(status.state)) {
+    if (!task || container === 'absent' || !mayKeepData(task, container) || isTerminal(status.state)) {
       entry.server?.close()
       entry.server = undefined
       return

@@ -1,5 +1,7 @@
 // Warns about mounts that mean something else on several nodes than on one host. Each warning names its remedy.
 
+import { imageDirectory } from '../../../api/database/image-directory.ts'
+import { keepsDatabases } from '../../tasks/database-volumes.ts'
 import { type BindSource, commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { writtenMounts } from '../../../api/mounts/data-mounts.ts'
 import { SCRATCH, unmountedVolumes } from '../../../api/mounts/image-volumes.ts'
@@ -95,7 +97,7 @@ export function mountWarnings(
       ...sources,
       ...separateVolumes(spec, nodes),
       ...anonymousVolumes(spec),
-      ...volumesOfImage(spec, findings),
+      ...volumesOfImage(view, spec, findings),
     ]
     return [...ofService.map((text) => `service ${spec.Name}: ${text}`), ...ignoredOptions(spec, nodes, findings)]
   })
@@ -173,14 +175,23 @@ export function imageVolumesOf(
   return Object.fromEntries(entries)
 }
 
-function volumesOfImage(spec: ServiceSpec, findings: ReadonlyMap<string, NodeFindings>): readonly string[] {
+function volumesOfImage(view: StoreView, spec: ServiceSpec, findings: ReadonlyMap<string, NodeFindings>): readonly string[] {
   if (spec.Labels?.[SERVICE.imageVolumes.label] !== undefined) return []
-  return Object.values(imageVolumesOf([spec], findings))
-    .flat()
+  const paths = Object.values(imageVolumesOf([spec], findings)).flat()
+  const kept = keepsDatabases(view, { spec }) ? databasePaths(view, spec, paths) : []
+  return paths
+    .filter((path) => !kept.includes(path))
     .map(
       (path) =>
         `its image keeps ${printable(path)} in an anonymous volume, so each restart and update begins without that data. Mount a named volume there, or a tmpfs if the data need not last`,
     )
+}
+
+/** Those of the image's `VOLUME`s that hold a server's directory, as far as the spec or an earlier task shows it. */
+function databasePaths(view: StoreView, spec: ServiceSpec, declared: readonly string[]): readonly string[] {
+  const Volumes = Object.fromEntries(declared.map((path) => [path, {}]))
+  const { kept } = imageDirectory(spec.TaskTemplate?.ContainerSpec ?? {}, spec.Labels ?? {}, { Volumes }, false)
+  return [...kept, ...(view.byName('service', spec.Name ?? '')?.databaseVolumes?.paths ?? [])]
 }
 
 /** The volumes that the stack defines. An external volume has the options with which its owner has created it. */
