@@ -13,11 +13,13 @@ import { sharedBindNotice } from '../../placement/shared-binds.ts'
 import type { Binding } from '../../scheduler/volume-placement.ts'
 import { type Change, type StoreView, updateTo } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
+import { borrowedFolders } from '../../tasks/folder-ties.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
+import { sharesVolume } from '../../tasks/shared-volumes.ts'
 import { mayRun } from '../../tasks/slots.ts'
 import { unheardNodes } from '../records/history.ts'
-import { nodeName, recoveryText, toSecond, volumeReference } from '../records/volume-texts.ts'
+import { nodeName, nounOf, recoveryText, toSecond, volumeReference } from '../records/volume-texts.ts'
 import {
   claimOf,
   hasLastingSlot,
@@ -65,7 +67,12 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
       : [],
   )
   const requiredVolumes = bound.flatMap(({ required }) => required ?? [])
-  const notices = [...bound.map(({ notice }) => notice), sharedBindNotice(view, given, nodeId)]
+  const borrowed = given.nodeId ? [] : borrowedFolders(view, task, nodeId)
+  const notices = [
+    ...bound.map(({ notice }) => notice),
+    ...borrowed.map((own) => borrowText(view, own, nodeId)),
+    sharedBindNotice(view, given, nodeId),
+  ]
   const volumeNotice = [...new Set(notices.filter(Boolean))].join('; ')
   const soleWriterOf = written.flatMap(({ mount, settings }) => (settings.hasOneWriter ? [mount.name] : []))
   const aloneMs = hasLastingSlot(view, task)
@@ -75,7 +82,7 @@ export function bindVolumes(view: StoreView, given: Task, nodeId: string, contex
   return {
     changes,
     places: changes.flatMap((change) =>
-      'object' in change && change.object.kind === 'volume' ? [placeOf(change.object)] : [],
+      'object' in change && change.object.kind === 'volume' ? placesOf(view, task, change.object) : [],
     ),
     fields: {
       ...(requiredVolumes.length > 0 && { requiredVolumes }),
@@ -96,7 +103,10 @@ export function claimFoundData(view: StoreView, given: Task): Pick<Binding, 'cha
     const data = slotData(view, task, mount)
     return mount.writes && !isAdded(task, mount) && data.kind === 'found' ? [data.volumes[0]] : []
   })
-  return { changes: volumes.map((volume) => updateTo(claimedBy(view, task, volume))), places: volumes.map(placeOf) }
+  return {
+    changes: volumes.map((volume) => updateTo(claimedBy(view, task, volume))),
+    places: volumes.flatMap((volume) => placesOf(view, task, volume)),
+  }
 }
 
 /** Whether only a one-off command has the mount, and not the replica that it stands for. */
@@ -133,8 +143,9 @@ function inUseSince({ slots, meta }: Volume): string {
   return slots.toSorted(bySeniority)[0]?.since ?? meta.createdAt
 }
 
-function placeOf({ nodeId, spec }: Volume): string {
-  return `${nodeId}/${spec.Name}`
+/** A replica that shares the volume takes its name on all nodes, so that the next replica sees its claim before it gets a node. */
+function placesOf(view: StoreView, task: Task, { nodeId, spec }: Volume): readonly string[] {
+  return [`${nodeId}/${spec.Name}`, ...(sharesVolume(view, task, spec.Name) ? [`*/${spec.Name}`] : [])]
 }
 
 interface BoundMount {
@@ -237,6 +248,12 @@ function requirement(volume: Volume): RequiredVolume | undefined {
   return { name: spec.Name, stamp, ...(lineage && { reached: { branch: lineage.branch, state: lineage.state } }) }
 }
 
+function borrowText(view: StoreView, own: Volume, nodeId: string): string {
+  const [lender] = view.volumeAt(nodeId, own.spec.Name)?.slots ?? []
+  const lent = lender ? `, and it writes to the ${nounOf(own)} of replica ${lender.slot}` : ''
+  return `runs without its own data: that stays in ${volumeReference(view, own)}${lent}`
+}
+
 /** The notice for a task that does not start on its slot's newest data. `service ps` shows only its first 30 characters. */
 function startNotice(
   view: StoreView,
@@ -247,8 +264,7 @@ function startNotice(
 ): string | undefined {
   const { name, writes } = mount
   const here = view.volumeAt(nodeId, name)
-  if (data.kind === 'own' && data.volume !== here)
-    return `runs without its own data: that stays in ${volumeReference(view, data.volume)}${here?.slots.length ? `, and it writes to the volume of replica ${here.slots[0]!.slot}` : ''}`
+  if (data.kind === 'own' && data.volume !== here) return borrowText(view, data.volume, nodeId)
   const restored = here?.restored?.stamp === here?.stamp ? here?.restored : undefined
   if (here && restored && (task.meta.createdAt <= restored.at || here.usedAt <= restored.at))
     return `runs on a restored backup: the volume ${name} has its data of ${toSecond(restored.takenAt)}`
