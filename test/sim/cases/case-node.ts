@@ -107,6 +107,7 @@ export class CaseNode {
       peerSockets: sockets.of(name, identity),
       backups: this.#backups,
       ...this.folders.readers(),
+      disks: this.folders.disks(),
       sealedFiles: this.#sealedFiles,
       storage: this.#storage,
       clock,

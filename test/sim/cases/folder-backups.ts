@@ -4,6 +4,7 @@ import { parseSnapshot } from '../../../src/api/backups/snapshot-tags.ts'
 import { repositoryOf } from '../../../src/manager/backups/repository.ts'
 import { requestRun, runsJson } from '../../../src/manager/control/backups/runs.ts'
 import { setRepository } from '../../../src/manager/control/backups/set-repository.ts'
+import { updateTo } from '../../../src/manager/store/types.ts'
 import { ACCESS, keysFor } from '../data/backup-operator.ts'
 import { has } from './folder-ledger.ts'
 import { wantedData } from './folder-waits.ts'
@@ -17,7 +18,7 @@ export async function checkBackup(world: FolderWorld): Promise<void> {
   const { store, repository } = cluster
   if (members.some(({ isOn }) => !isOn)) return
   await world.settle()
-  if (!repositoryOf(store)) await world.command('backup init', () => setRepository(cluster.maintenance(), REPOSITORY))
+  if (!repositoryOf(store)) await world.command('backup init', () => init(world))
   const due = wantedData(world)
   let id = ''
   await world.command('backup run', async () => (id = await requestRun(cluster.request())))
@@ -40,4 +41,12 @@ export async function checkBackup(world: FolderWorld): Promise<void> {
   const [first, second] = moments
   if (given.company === 'volume' && moments.length === 2 && first!.writes.at(-1)?.id !== second!.writes.at(-1)?.id)
     world.breach('backup-is-whole', `the snapshots of ${first!.replica} are of different moments`)
+}
+
+/** Only a manager may open a repository, and a case has only workers. So one of them stands in for a moment. */
+async function init({ cluster, members }: FolderWorld): Promise<unknown> {
+  const node = cluster.store.get('node', members[0]!.name)!
+  const context = cluster.maintenance()
+  await context.proposer.propose([updateTo({ ...node, role: 'manager' })])
+  return setRepository(context, REPOSITORY)
 }

@@ -27,6 +27,8 @@ export type FolderCheck =
   | 'wait-has-cause'
   /** A wait names its data, and ends with the commands that it prints. None of them is refused. */
   | 'wait-ends'
+  /** Where nothing is in its way, `volume move` or `volume use` is not refused. */
+  | 'act-wins'
   | 'no-error'
 
 export type Breach = (check: FolderCheck, text: string) => void
@@ -177,5 +179,6 @@ export function has(writes: readonly Write[] | undefined, { id, name }: Write): 
 }
 
 function keyOf(service: string, slot: number, name: string): string {
-  return `${service}.${slot} ${name}`
+  // An image's `VOLUME` is the same data under whatever name the container gets there.
+  return `${service}.${slot} ${name.includes('anon') ? 'image' : name}`
 }

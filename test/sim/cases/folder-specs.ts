@@ -1,7 +1,7 @@
 // What a user writes to get the services of a folder case.
 
 import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
-import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { type FolderCase, SOURCES } from './folder-case.ts'
 
 export const DATA_DIRECTORY = '/var/lib/postgresql/data'
@@ -10,6 +10,8 @@ export const OTHER_FOLDER = '/srv/logins'
 export const FIT = 'node.labels.fit==yes'
 
 const STACK = { [STACK_LABEL]: 'shop' } as const
+
+const OF_UP = { 'io.swarmctl.volumes': 'stay', 'io.swarmctl.first-start': '10m', 'io.swarmctl.image-volumes': 'keep' } as const
 
 export function mainSpec(given: FolderCase, Name: string): ServiceSpec {
   const { data, program, replicas, label, company } = given
@@ -22,7 +24,7 @@ export function mainSpec(given: FolderCase, Name: string): ServiceSpec {
       ...STACK,
       ...(value && { [`io.swarmctl.${key}`]: value }),
       ...(program === 'declared' && { 'io.swarmctl.database': DATA_DIRECTORY }),
-      ...(data === 'project volume' && { [COMPOSE_PROJECT_LABEL]: 'shop' }),
+      ...(data === 'project volume' && OF_UP),
     },
     Mode: { Replicated: { Replicas: replicas } },
     TaskTemplate: {

@@ -63,7 +63,7 @@ export async function performFolderStep(world: FolderWorld, { kind, node: number
     case 'rebalance':
       return world.command('rebalance --volumes', () => rebalance(cluster, true))
     case 'move':
-      return source && world.move(node, source, other.name)
+      return source && move(world, node, other)
     case 'move the volume':
       return world.move(node, 'shop_own-1', other.name)
     case 'copy by hand':
@@ -138,6 +138,13 @@ function scale(world: FolderWorld, Replicas: number): Promise<string> {
   return world.updateService(`--replicas ${Replicas}`, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } }))
 }
 
+async function move(world: FolderWorld, from: CaseNode, to: CaseNode): Promise<void> {
+  const refusal = await world.move(from, world.source, to.name)
+  const isFirst = world.given.steps[0]?.kind === 'move' && world.given.steps.filter(({ kind }) => kind === 'move').length === 1
+  const isFree = from.volumes.contentsOf(world.source)?.length && !to.volumes.contentsOf(world.source)?.length
+  if (refusal && isFirst && isFree && ties(world.given)) world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
+}
+
 function crash({ engine }: CaseNode): void {
   for (const { taskId } of engine.containers()) engine.crash(taskId, 1)
 }
@@ -168,7 +175,12 @@ async function moveByHand(world: FolderWorld, from: CaseNode, to: CaseNode): Pro
   const replicas = world.service.spec.Mode?.Replicated?.Replicas ?? 0
   await scale(world, 0)
   await world.settle()
-  if (copy(world, from, to)) await world.use(to, world.source)
+  if (copy(world, from, to)) {
+    await world.settle()
+    const refusal = await world.use(to, world.source)
+    const isFree = world.given.company === 'none' && world.ledger.owned.length === 1
+    if (refusal && isFree) world.breach('act-wins', `\`volume use\` is refused: ${refusal}`)
+  }
   await scale(world, replicas)
 }
 

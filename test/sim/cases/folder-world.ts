@@ -4,15 +4,15 @@ import type { Node, Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorMessage } from '../../../src/lib/errors.ts'
 import { type Log, silentLog } from '../../../src/lib/log.ts'
+import { removeVolumeOrFolder } from '../../../src/manager/control/volumes/missing-disk.ts'
 import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts'
-import { removeVolume } from '../../../src/manager/control/volumes/volume-maintenance.ts'
 import { moveVolume } from '../../../src/manager/control/volumes/volumes.ts'
 import { BoundedClock } from './bounded-clock.ts'
 import { CaseCluster } from './case-cluster.ts'
 import type { CaseNode } from './case-node.ts'
 import { type FolderCase, SOURCES } from './folder-case.ts'
 import { type Breach, type FolderCheck, FolderLedger } from './folder-ledger.ts'
-import { OTHER_FOLDER } from './folder-specs.ts'
+import { DATA_DIRECTORY, OTHER_FOLDER } from './folder-specs.ts'
 import { changeNode, changeService } from './perform.ts'
 
 export interface FolderFailure {
@@ -116,7 +116,7 @@ export class FolderWorld {
   }
 
   giveUp(node: CaseNode, name: string, reference = `${node.name}/${name}`): Promise<string> {
-    const work = (): Promise<unknown> => removeVolume(this.cluster.maintenance(), reference, true)
+    const work = (): Promise<unknown> => removeVolumeOrFolder(this.cluster.maintenance(), reference, true)
     return this.act(`volume rm --force ${reference}`, this.ledger.giveUp(node, name), work)
   }
 
@@ -133,6 +133,7 @@ export class FolderWorld {
     const files = data === 'same files' ? [{ id: 'settings', name: this.source, wallMs: 0 }] : []
     if (this.source.startsWith('/')) folders.set(this.source, files)
     folders.set(OTHER_FOLDER, [])
+    if (data === 'image volume') engine.imageVolumes.add(DATA_DIRECTORY)
     volumes.isWriting = () => data !== 'empty folder' && data !== 'same files'
     volumes.onFolder = (path) => {
       if (!this.named.has(path)) this.breach('move-is-asked', `${path} has come to ${name}`)

@@ -55,6 +55,9 @@ export class WaitReasons {
       case 'container':
       case 'leader':
         return false
+      // These machines lose no disk.
+      case 'disk':
+        return false
       case 'worker':
         return view.get('node', task.nodeId)?.status.state !== 'ready'
       case 'engine':

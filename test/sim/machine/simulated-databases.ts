@@ -1,9 +1,14 @@
 // The database servers of a simulated engine.
 
+import { imageDirectory } from '../../../src/api/database/image-directory.ts'
 import { databaseRole } from '../../../src/api/database/role.ts'
 import { programOf } from '../../../src/api/database/twin.ts'
-import { taskName } from '../../../src/api/objects.ts'
+import { databaseVolumeMount, databaseVolumesOf } from '../../../src/api/mounts/database-volumes.ts'
+import { unmountedVolumes, withImageVolumes } from '../../../src/api/mounts/image-volumes.ts'
+import { isOneShotAssignment } from '../../../src/api/object-facts.ts'
+import { type Task, taskName } from '../../../src/api/objects.ts'
 import type { ContainerSpec, Labels } from '../../../src/api/spec.ts'
+import type { AssignedTask } from '../../../src/api/worker-task.ts'
 import type { Databases, DataDirectory, ServerContainer } from '../../../src/worker/executor.ts'
 import { serverOn } from '../../../src/worker/server-on.ts'
 import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
@@ -49,6 +54,22 @@ export function simulatedDatabases(engine: SimulatedEngine): Databases {
       if (!engine.runs(containerId)) engine.disabled.add(containerId)
     },
   }
+}
+
+/** The task as its container has it: with a named volume at each `VOLUME` of the image that is kept, and a new one at the others. */
+export function withVolumesOfImage({ imageVolumes }: SimulatedEngine, task: AssignedTask): Task {
+  const { id, serviceName, serviceLabels, spec, keepsDatabase } = task
+  const { ContainerSpec: container } = spec
+  if (!container || imageVolumes.size === 0) return task
+  const image = { Volumes: Object.fromEntries([...imageVolumes].map((path) => [path, {}])) }
+  const keeps = keepsDatabase || databaseVolumesOf(container).length > 0
+  const kept = keeps ? imageDirectory(container, serviceLabels, image, isOneShotAssignment(task)).kept : []
+  const mounts = unmountedVolumes(container, serviceLabels, [...imageVolumes]).map((Target) =>
+    kept.includes(Target)
+      ? databaseVolumeMount(serviceName, serviceLabels, Target)
+      : ({ Type: 'volume', Source: `anonymous-${id}`, Target } as const),
+  )
+  return { ...task, spec: { ...spec, ContainerSpec: withImageVolumes(container, mounts) } }
 }
 
 function directoryOf(

@@ -2,6 +2,7 @@
 // failing health checks, restarts of the engine.
 
 import { commandHooks, type HookPhase } from '../../../src/api/hooks/task-hooks.ts'
+import { isImageVolume } from '../../../src/api/mounts/image-volumes.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { ContainerSpec, NodeDescription, PortConfig } from '../../../src/api/spec.ts'
 import { CodedError } from '../../../src/lib/errors.ts'
@@ -92,6 +93,8 @@ export class SimulatedEngine {
   readonly description: NodeDescription
   /** the images that it has pulled */
   readonly images = new Set<string>()
+  /** the paths that every image declares as a `VOLUME` */
+  readonly imageVolumes = new Set<string>()
   readonly #containers = new Map<string, SimulatedContainer>()
   readonly #watchers = new Set<{ readonly watcher: ContainerWatcher; readonly end: () => void }>()
   /** by task id; those of a removed container stay, because its step may */
@@ -279,6 +282,7 @@ export class SimulatedEngine {
         health: 'none',
         ports,
         ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { hasPreStop: true }),
+        ...(this.imageVolumes.size > 0 && { volumes: task.spec.ContainerSpec?.Mounts?.some(isImageVolume) ? 'named' : 'anonymous' }),
       },
       hooks: this.#hooks.get(task.id) ?? new SimulatedHooks(task, this.#clock),
       task,

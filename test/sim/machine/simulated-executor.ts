@@ -22,7 +22,7 @@ import {
   taskFailed,
 } from '../../../src/worker/executor.ts'
 import { aTask } from '../../support/objects.ts'
-import { simulatedDatabases } from './simulated-databases.ts'
+import { simulatedDatabases, withVolumesOfImage } from './simulated-databases.ts'
 import { type Behaviour, engineDown, type SimulatedEngine } from './simulated-engine.ts'
 
 const DEFAULT_MS = { pull: 20, create: 15, start: 60 }
@@ -81,7 +81,7 @@ export class SimulatedExecutor implements Executor {
     await this.#wait(behaviour.createMs ?? DEFAULT_MS.create)
     await this.#engine.thawed()
     this.#check()
-    return this.#engine.create(task, behaviour, this.#watcher)
+    return this.#engine.create(withVolumesOfImage(this.#engine, task), behaviour, this.#watcher)
   }
 
   async prepareWithoutContainer({ task }: ResolvedTask, signal: AbortSignal): Promise<boolean> {

@@ -4,6 +4,7 @@
 import { EMPTY_FOLDER, isWithin } from '../../../src/api/mounts/bind-sources.ts'
 import type { BindSourceState } from '../../../src/api/spec.ts'
 import type { Clock } from '../../../src/lib/time/clock.ts'
+import type { DiskAccess } from '../../../src/worker/disks/disk-access.ts'
 import { QUIET_MS } from '../../../src/worker/docker/bind-contents.ts'
 import type { SourceReaders } from '../../../src/worker/tasks/source-describer.ts'
 import type { Write } from './simulated-volumes.ts'
@@ -27,6 +28,7 @@ export class SimulatedFolders {
   readonly #server: FileSystem
   readonly #changedMs = new Map<string, number>()
   readonly #watched = new Set<string>()
+  #noted: string | undefined
   #large: Readonly<Record<string, string>> = {}
 
   /** @param server what all machines have mounted at FILE_SERVER */
@@ -73,6 +75,21 @@ export class SimulatedFolders {
       lookAtSources: async (paths) => Object.fromEntries(paths.map((path) => [path, this.#stateOf(path)])),
       digestSources: async (read, unread) => this.#digests(read, unread),
       largeFolders: () => this.#large,
+    }
+  }
+
+  disks(): DiskAccess {
+    return {
+      lookAt: async (path) => {
+        const on = this.#fileSystemOf(path)
+        const id = on === this.#server ? 'server' : on === this.#disk ? 'disk' : 'root'
+        const fileSystem = { id, name: id, kind: on === this.#server ? 'network' : 'local' } as const
+        return { hasData: Boolean(this.at(path)?.length), fileSystem }
+      },
+      read: async () => this.#noted,
+      write: async (text) => {
+        this.#noted = text
+      },
     }
   }
 
