@@ -434,6 +434,7 @@ export class TaskManager implements ContainerWatcher {
       this.#watchPorts(entry)
       this.#writers.watchServer(entry)
       const step = this.#decide(entry)
+      if (this.#writers.holdsBackEnd(entry, step)) return
       if ((beginsWriting(entry, step) && this.#writers.awaitsWriter(entry)) || this.#joiners.holdsBack(entry, step)) {
         this.#heldBack.add(entry)
         return
