@@ -3,6 +3,7 @@
 // (api/links/commands.ts). Without a link, the leader relays the data between the two tunnels.
 
 import type { Labels } from '../spec.ts'
+import type { Ownership } from './folder-moves.ts'
 import type { Lineage } from './lineage.ts'
 import type { RequiredVolume, VolumeStorage } from './record.ts'
 
@@ -24,6 +25,19 @@ export type VolumeCommand =
    * changed files. `history` is the current `Cluster.history.id`.
    */
   | { readonly kind: 'list'; readonly maxSizeAgeMs: number; readonly history?: string }
+  /**
+   * Checks that the node can give up or take these folders in a move, and changes nothing. Returns a FoundFolder for each of `folders`.
+   * Fails with FOLDER_FIXED if a folder can only be copied by hand.
+   */
+  | {
+      readonly kind: 'check-folders'
+      readonly folders: readonly string[]
+      /** other paths in use on the node: a symbolic link must not lead them into or out of `folders` */
+      readonly others: readonly string[]
+      readonly measures?: boolean
+      /** the disk space that the node must have, by the name of the folder or volume that needs it */
+      readonly neededBytes?: Readonly<Record<string, number>>
+    }
   /** Runs a shell command in one container that writes to the volume. */
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
   /**
@@ -62,6 +76,8 @@ export type VolumeCommand =
       readonly isLive: boolean
       readonly link?: string
       readonly pauses?: boolean
+      /** For a folder, whose `id` is its `arrivalId`. Missing folders above it are created like `parents`. */
+      readonly folder?: { readonly isFile: boolean; readonly parents: readonly Ownership[] }
     }
   /**
    * Marks the unfinished copy as complete. If it is empty and the previous copy is not, the previous copy becomes a kept volume
@@ -92,7 +108,10 @@ export type VolumeCommand =
       readonly replaces: readonly Lineage[]
       readonly history: string
     }
-  /** Renames the volume to `keepAs`, but only if the volume on the node has the stamp in `volume`. The command is idempotent. */
+  /**
+   * Renames the volume to `keepAs`, but only if the volume on the node has the stamp in `volume`. A folder has no stamp of its own: with
+   * one, it is renamed only if the move with that id has installed it. The command is idempotent.
+   */
   | { readonly kind: 'rename'; readonly volume: RequiredVolume; readonly keepAs: string }
   | { readonly kind: 'remove'; readonly name: string }
   /** Deletes the node's copies of a volume: all of them, or only those whose writes are all contained in `coveredBy`. */

@@ -63,10 +63,11 @@ export class CopyStore {
     return join(this.#directory(id), String(generation), 'data')
   }
 
-  async receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
+  /** @param place a directory outside the store, which stands for `incoming` */
+  async receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal, place?: string): Promise<void> {
     const { volume, keep, isLive, pauses } = command
-    const incoming = await this.#prepare(volume.id, keep)
-    const files = this.filesOf(volume.id, 'incoming')
+    const incoming = place ?? (await this.#prepare(volume.id, keep))
+    const files = join(incoming, 'data')
     const sinceFile = join(incoming, 'since')
     const [stamp, since, mark] = await readSince(sinceFile)
     // A stored copy of an early version may have missed a renamed folder, and lacks the mark `exact`. All of its files are then
@@ -90,7 +91,7 @@ export class CopyStore {
       const options = { comparesAll: !paths, isLive, onProgress }
       const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined
       const ofBlocks = { directory: files, lastCopy, digests, attributesFile: join(incoming, 'attributes') }
-      await withDiskReserve(this.#root, this.#clock, signal, (sparing) =>
+      await withDiskReserve(place ?? this.#root, this.#clock, signal, (sparing) =>
         blocksFormat === BLOCKS_FORMAT
           ? new BlockReceiver(sender.bytes, { ...options, ...ofBlocks, signal: sparing }).run()
           : receiveTree(files, sender.bytes, { ...options, signal: sparing }),

@@ -2,20 +2,24 @@
 // archives and with backups, so that all three take the same locks.
 
 import { statfs } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Task } from '../../api/objects.ts'
 import { guardedVolumes, isHeldElsewhere } from '../../api/tasks/restart-exclusions.ts'
 import { type Command, EMPTIED_SUFFIX, type Inventory } from '../../api/volumes/commands.ts'
+import { arrivalId, type FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { firstLineage, granted, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { isDownloadId } from '../../api/volumes/restore.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
+import { checkFolders } from './folder-checks.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { PauseGate } from './pause-gate.ts'
 import type { PauseGuard } from './pause-guard.ts'
@@ -147,6 +151,12 @@ export class EngineVolumes implements NodeVolumes {
     }
   }
 
+  async checkFolders(command: Command<'check-folders'>): Promise<readonly FoundFolder[]> {
+    const found = await checkFolders(command, dirname((await this.#disk.open()).volumes), this.#options.clock)
+    for (const folder of command.folders) await this.#containers.requireOnlyTasks(folder)
+    return found
+  }
+
   hook(command: Command<'hook'>, signal: AbortSignal): Promise<void> {
     return this.#freezer.hook(command, signal)
   }
@@ -160,11 +170,15 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void> {
-    return this.#disk.withCopies(command.volume.id, (copies) => copies.receive(command, sender, signal))
+    return this.#disk.withCopies(command.volume.id, async (copies) => {
+      const place = command.folder && (await (await this.#disk.open()).folders.receiving(command))
+      await copies.receive(command, sender, signal, place)
+    })
   }
 
   seal(command: Command<'seal'>): Promise<boolean> {
     return this.#disk.withCopies(command.id, async (copies) => {
+      if (isDownloadId(command.id)) return (await this.#disk.open()).folders.seal(command.id).then(() => false)
       await copies.seal(command)
       const last = await copies.lastBeforeEmpty(command.id)
       if (!last) return false
@@ -199,7 +213,15 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   rename({ volume, keepAs }: Command<'rename'>): Promise<void> {
-    return this.#locks.catalog(() => this.#catalog.rename(volume, keepAs))
+    const { name, stamp } = volume
+    if (!isFolder(name)) return this.#locks.catalog(() => this.#catalog.rename(volume, keepAs))
+    const id = arrivalId(name, stamp)
+    return this.#disk.withCopies(id, async () => {
+      const { folders } = await this.#disk.open()
+      if (stamp !== '' && !(await folders.isInstalled(id))) return
+      await this.#containers.requireUnwritten([name])
+      await folders.setAside(name, keepAs)
+    })
   }
 
   async remove({ name }: Command<'remove'>): Promise<void> {

@@ -1,17 +1,18 @@
-// Finds the folder behind a bind mount that backups include, and replaces it by a snapshot. The download lies beside the folder, so the
-// switch is two renames on one file system, and the former contents stay.
+// Finds the folder or file behind a bind mount, and replaces it by a snapshot or by that of another node. The download lies beside the
+// folder, so the switch is two renames on one file system, and the former contents stay.
 
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, readFile, realpath, rename, rm } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { chmod, chown, lstat, mkdir, readFile, readlink, realpath, rename, rm } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
 import { VOLUME_FOLDER } from '../../api/messages/backup-commands.ts'
 import { isSystemPath, isWithin, overlaps } from '../../api/mounts/bind-sources.ts'
 import { isStorableFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
-import type { FoundCopies } from '../../api/volumes/commands.ts'
+import type { Command, FoundCopies } from '../../api/volumes/commands.ts'
+import type { Ownership } from '../../api/volumes/folder-moves.ts'
 import { isDownloadId } from '../../api/volumes/restore.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { syncFolder, writeFileDurably } from '../../lib/files/durable-file.ts'
 import { namesIn } from '../../lib/files/names-in.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import {
@@ -34,8 +35,13 @@ export interface FolderDownload {
 
 /** marks a complete download, also after its files have become the folder */
 const COMPLETE = 'complete'
+const MAX_LINKS = 8
+/** marks the download of a single file */
+const IS_FILE = 'is-file'
+/** A single file travels as a folder with this one entry. */
+export const SINGLE_FILE = 'file'
 
-/** @throws {CodedError} VOLUME_MISSING; CONFLICT if it is no folder, or one of the system or the engine */
+/** @throws {CodedError} VOLUME_MISSING; CONFLICT if it is neither a folder nor a file, or one of the system or the engine */
 export async function existingFolder(name: string, engineRoot: string): Promise<string> {
   const path = await resolveFolder(name, engineRoot)
   if (existsSync(path)) return path
@@ -81,14 +87,11 @@ export class HostFolders {
     signal: AbortSignal,
     fill: (directory: string, signal: AbortSignal) => Promise<unknown>,
   ): Promise<string> {
-    if (!isDownloadId(id)) throw new CodedError('MALFORMED', 'invalid id of a download')
-    const path = await resolveFolder(folder, this.#engineRoot)
-    await requireNoMount(path)
+    const path = await this.#replaceable(id, folder)
     const directory = besideFolder(path, id)
     if (existsSync(join(directory, COMPLETE))) return path
     await this.drop(id)
-    await mkdir(this.#index, { recursive: true, mode: 0o700 })
-    await writeFileDurably(join(this.#index, id), path, 0o600)
+    await this.#note(id, path)
     try {
       await mkdir(dirname(path), { recursive: true })
       await requireRoom({ directory: dirname(path), besideBytes: await restoreRoomBytes(dirname(path)) })
@@ -109,6 +112,50 @@ export class HostFolders {
     }
   }
 
+  /** Returns the directory in whose VOLUME_FOLDER the files of a move arrive. They count as complete only after `seal`. */
+  async receiving({ volume: { id, name }, folder }: Command<'receive'>): Promise<string> {
+    const path = await this.#replaceable(id, name)
+    const directory = besideFolder(path, id)
+    if ((await this.#folderOf(id)) !== path) {
+      await this.drop(id)
+      await this.#note(id, path)
+    }
+    await makeParents(path, folder?.parents ?? [])
+    await rm(join(directory, COMPLETE), { force: true })
+    await mkdir(join(directory, VOLUME_FOLDER), { recursive: true, mode: 0o700 })
+    if (folder?.isFile) await writeFileDurably(join(directory, IS_FILE), '', 0o600)
+    else await rm(join(directory, IS_FILE), { force: true })
+    return directory
+  }
+
+  /** @throws {CodedError} COPY_DROPPED */
+  async seal(id: string): Promise<void> {
+    const path = await this.#folderOf(id)
+    const directory = besideFolder(path, id)
+    const files = path ? await orIfAbsent(lstat(filesIn(directory)), undefined) : undefined
+    if (!files || files.isSymbolicLink())
+      throw new CodedError('COPY_DROPPED', 'the unfinished copy was deleted meanwhile')
+    await writeFileDurably(join(directory, COMPLETE), '', 0o600)
+  }
+
+  /** Whether the download has become the folder. */
+  async isInstalled(id: string): Promise<boolean> {
+    const path = await this.#folderOf(id)
+    const directory = besideFolder(path, id)
+    return path !== '' && existsSync(join(directory, COMPLETE)) && !existsSync(filesIn(directory))
+  }
+
+  /**
+   * Renames a folder whose data is valid elsewhere. If `keepAs` exists, an earlier call has done so, and the folder is a new one.
+   * @param keepAs as for `install`
+   */
+  async setAside(name: string, keepAs: string): Promise<void> {
+    const path = await resolveFolder(name, this.#engineRoot)
+    const kept = join(dirname(path), basename(keepAs))
+    if (existsSync(path) && !existsSync(kept)) await rename(path, kept)
+    if (existsSync(kept)) await syncFolder(dirname(kept))
+  }
+
   /**
    * Makes the download the folder. It can be repeated after a crash at any point.
    * @param keepAs the path for the former contents; they stay beside the target of a symbolic link
@@ -119,7 +166,7 @@ export class HostFolders {
     const directory = besideFolder(path, id)
     if (!path || !existsSync(join(directory, COMPLETE)))
       throw new CodedError('COPY_MISSING', 'the download is no longer on the disk')
-    const files = join(directory, VOLUME_FOLDER)
+    const files = filesIn(directory)
     if (existsSync(files)) {
       const kept = join(dirname(path), basename(keepAs))
       for (let number = 1; existsSync(path); number++) {
@@ -140,6 +187,22 @@ export class HostFolders {
     await rm(join(this.#index, id))
   }
 
+  async #replaceable(id: string, folder: string): Promise<string> {
+    if (!isDownloadId(id)) throw new CodedError('MALFORMED', 'invalid id of a download')
+    const path = await resolveFolder(folder, this.#engineRoot)
+    const mount = await mountWithin(path)
+    if (!mount) return path
+    throw new CodedError(
+      'CONFLICT',
+      `${mount} is a mount point, so the folder cannot be replaced: restore it into a volume with --to, and copy the files`,
+    )
+  }
+
+  async #note(id: string, path: string): Promise<void> {
+    await mkdir(this.#index, { recursive: true, mode: 0o700 })
+    await writeFileDurably(join(this.#index, id), path, 0o600)
+  }
+
   /** Empty if there is no such download. */
   async #folderOf(id: string): Promise<string> {
     return isDownloadId(id) ? textIn(join(this.#index, id)) : ''
@@ -150,30 +213,45 @@ function besideFolder(path: string, id: string): string {
   return join(dirname(path), `.swarmctl-${id}`)
 }
 
+function filesIn(download: string): string {
+  return join(download, VOLUME_FOLDER, existsSync(join(download, IS_FILE)) ? SINGLE_FILE : '')
+}
+
+/** A parent's mode may be all that keeps other users of the host from the files. */
+async function makeParents(path: string, [own, ...above]: readonly Ownership[]): Promise<void> {
+  const parent = dirname(path)
+  if (existsSync(parent)) return
+  await makeParents(parent, above)
+  await mkdir(parent, { recursive: true, mode: 0o700 })
+  if (own) await chown(parent, own.uid, own.gid)
+  await chmod(parent, own?.mode ?? 0o755)
+}
+
 /** Follows symbolic links, as the engine does for a bind mount. The folder need not exist. */
-async function resolveFolder(name: string, engineRoot: string): Promise<string> {
+export async function resolveFolder(name: string, engineRoot: string): Promise<string> {
   const path = await resolved(pathOfFolder(name))
   const remedy = `list only other folders in the service's label ${BACKUPS.binds.label}`
   if (!isStorableFolder(path) || overlaps(path, await resolved(engineRoot)))
     throw new CodedError('CONFLICT', `${path} belongs to the system or to the engine: ${remedy}`)
-  if ((await orIfAbsent(lstat(path), undefined))?.isDirectory() === false)
-    throw new CodedError('CONFLICT', `${path} is no folder: bind its folder or make the mount read-only, or ${remedy}`)
+  const found = await orIfAbsent(lstat(path), undefined)
+  if (found && !found.isDirectory() && !found.isFile())
+    throw new CodedError('CONFLICT', `${path} is no folder or file: make the mount read-only, or ${remedy}`)
   return path
 }
 
-async function resolved(path: string): Promise<string> {
-  return (await orIfAbsent(realpath(path), undefined)) ?? join(await resolved(dirname(path)), basename(path))
+/** Also follows a link that leads nowhere, as after a move has renamed its folder. */
+export async function resolved(path: string, links = 0): Promise<string> {
+  const real = await orIfAbsent(realpath(path), undefined)
+  if (real) return real
+  const parent = await resolved(dirname(path), links)
+  const link = links < MAX_LINKS ? await orIfAbsent(readlink(path), undefined) : undefined
+  return link === undefined ? join(parent, basename(path)) : resolved(resolve(parent, link), links + 1)
 }
 
 /** A mount point cannot be renamed, and a mount below the folder would go with the former contents. */
-async function requireNoMount(path: string): Promise<void> {
+export async function mountWithin(path: string): Promise<string | undefined> {
   const unescaped = (text: string): string =>
     text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
   const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n')
-  const mount = lines.map((line) => unescaped(line.split(' ')[4] ?? '')).find((point) => isWithin(point, path))
-  if (mount)
-    throw new CodedError(
-      'CONFLICT',
-      `${mount} is a mount point, so the folder cannot be replaced: restore it into a volume with --to, and copy the files`,
-    )
+  return lines.map((line) => unescaped(line.split(' ')[4] ?? '')).find((point) => isWithin(point, path))
 }

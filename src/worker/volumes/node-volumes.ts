@@ -6,6 +6,7 @@ import type { CommandNote } from '../../api/messages/node-command.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { Task } from '../../api/objects.ts'
 import type { Changes, Command, Inventory, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
+import type { FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -34,6 +35,7 @@ export interface NodeVolumes {
   /** Whether another node may have a copy of a volume that the task writes to. The lineage records that before the copy is sent. */
   hasCopies(task: Task): Promise<boolean>
   list(command: Command<'list'>): Promise<Inventory>
+  checkFolders(command: Command<'check-folders'>): Promise<readonly FoundFolder[]>
   hook(command: Command<'hook'>, signal: AbortSignal): Promise<void>
   /** Executes the command `hold`: freezes the volumes until `whileFrozen` resolves. */
   freeze(command: Command<'hold'>, whileFrozen: () => Promise<unknown>, signal: AbortSignal): Promise<number>
@@ -88,6 +90,8 @@ export function applyVolumeCommand(
   switch (command.kind) {
     case 'list':
       return volumes.list(command)
+    case 'check-folders':
+      return volumes.checkFolders(command)
     case 'hook':
       return volumes.hook(command, signal)
     case 'hold':

@@ -9,7 +9,7 @@ import type { Log } from '../../lib/log.ts'
 import { realClock } from '../../lib/time/awake-clock.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { NODE_ID_LABEL, TASK_ID_LABEL } from '../docker/container-body.ts'
-import { isEngineError } from '../docker/docker-over.ts'
+import { isEngineError, unlessGone } from '../docker/docker-over.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { textIn } from './directories.ts'
 import { folderTest } from './host-folders.ts'
@@ -24,7 +24,12 @@ interface Listed {
   readonly State: string
   readonly Created: number
   readonly Labels: Readonly<Record<string, string>> | null
-  readonly Mounts: readonly { readonly Name?: string | undefined; readonly Source?: string; readonly RW: boolean }[]
+  readonly Mounts: readonly {
+    readonly Name?: string | undefined
+    readonly Source?: string
+    readonly Driver?: string | undefined
+    readonly RW: boolean
+  }[]
 }
 
 export class VolumeContainers {
@@ -58,6 +63,28 @@ export class VolumeContainers {
     const writer = (await this.#writers(names)).find((one) => isAlive(one) && !(except && one.Labels?.[TASK_ID_LABEL]))
     if (writer)
       throw new CodedError('CONFLICT', `the container ${containerName(writer)} writes to the volume: stop it first`)
+  }
+
+  /** @throws {CodedError} CONFLICT if a running container that is no task has files of the folder mounted, even for reading */
+  async requireOnlyTasks(folder: string): Promise<void> {
+    const isInFolder = await folderTest([folder])
+    const running: readonly Listed[] = await this.#engine.docker().listContainers()
+    for (const container of running.filter(({ Labels }) => !Labels?.[TASK_ID_LABEL])) {
+      const sources = await Promise.all(container.Mounts.map((mount) => this.#hostPathOf(mount)))
+      if (await isInFolder(sources.filter(isFolder)))
+        throw new CodedError(
+          'CONFLICT',
+          `the container ${containerName(container)}, which is no task of the cluster, has ${folder} mounted: stop it first`,
+        )
+    }
+  }
+
+  /** A local volume with `o: bind` is a folder of the host too. */
+  async #hostPathOf({ Name, Source = '', Driver }: Listed['Mounts'][number]): Promise<string> {
+    if (!Name) return Source
+    const volume =
+      Driver === 'local' ? await this.#engine.docker().getVolume(Name).inspect().catch(unlessGone) : undefined
+    return volume?.Options?.device ?? ''
   }
 
   /**

@@ -1,6 +1,7 @@
 // Freezes volumes and sends their files. The files of a frozen volume do not change, so a reader gets all of them as they were at one
 // moment. A copy of files from different moments could be one that no database opens. On the wire, the command to freeze is `hold`.
 
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Command, SourceVolume } from '../../api/volumes/commands.ts'
@@ -9,7 +10,9 @@ import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { sendFiles } from './blocks/send-files.ts'
-import { ChangedFiles, markTime } from './changed-files.ts'
+import { ChangedFiles, markTime, type Scan } from './changed-files.ts'
+import { withDiskReserve } from './directories.ts'
+import { SINGLE_FILE } from './host-folders.ts'
 import { LocalCopies, type LocalCopiesOptions } from './local-copies.ts'
 import { newRunFile } from './new-run-file.ts'
 import type { Receiver } from './node-volumes.ts'
@@ -122,11 +125,19 @@ export class VolumeFreezer {
     const reads = files !== directory ? 'clone' : frozen ? 'still' : 'live'
     const onRead = readers?.begin(volume.id) ?? (() => {})
     const spoolFile = readers && join((await this.#options.disk.open()).scratch, random.id())
-    await this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, async ({ paths, largeFiles }) => {
+    const sendFrom = async (from: string, { paths, largeFiles }: Omit<Scan, 'inodes'>): Promise<void> => {
       const offer = largeFiles.length > 0 && { blocksFormat: BLOCKS_FORMAT }
       receiver.onChanges({ paths, seesRenames: true, ...offer, untilMs, lineage })
       const configFile = await newRunFile(this.#options, 'rsync-')
-      await sendFiles({ directory: files, largeFiles, configFile, spoolFile, onRead }, receiver.bytes, signal)
+      await sendFiles({ directory: from, largeFiles, configFile, spoolFile, onRead }, receiver.bytes, signal)
+    }
+    if (!(await stat(directory)).isFile())
+      return this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, (scan) => sendFrom(files, scan))
+    // rsync's root must be a folder, and that of a single file has other files, which the receiver must not be able to ask for.
+    await this.#options.disk.withScratch(async (scratch) => {
+      const args = ['-a', '--reflink=auto', '--', directory, join(scratch, SINGLE_FILE)]
+      await withDiskReserve(scratch, clock, signal, (sparing) => runProgram('cp', args, { signal: sparing }))
+      await sendFrom(scratch, { paths: undefined, largeFiles: [] })
     })
   }
 

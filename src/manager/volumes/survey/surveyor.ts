@@ -4,10 +4,11 @@
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
-import { isImageVolume } from '../../../api/mounts/image-volumes.ts'
+import { imageVolumePaths, isImageVolume } from '../../../api/mounts/image-volumes.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../../api/volumes/commands.ts'
+import { arrivalId } from '../../../api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import { downloadId, isDownloadId } from '../../../api/volumes/restore.ts'
 import { Scope } from '../../../lib/async/scope.ts'
@@ -181,14 +182,14 @@ export class Surveyor {
   }
 }
 
-/** A restore without a node may still choose this one, as after its reboot. */
 function needsDownload(view: StoreView, nodeId: string, id: string): boolean {
-  return view
-    .list('volume')
-    .some(
-      ({ id: volumeId, restore }) =>
-        restore && [nodeId, ''].includes(restore.toNodeId) && downloadId(volumeId, restore) === id,
-    )
+  return view.list('volume').some(({ id: volumeId, spec, restore, move, leftBehind }) => {
+    // A restore without a node may still choose this one, as after its reboot.
+    if (restore && [nodeId, ''].includes(restore.toNodeId) && downloadId(volumeId, restore) === id) return true
+    // After an abandoned move, only the download tells the node whether the folder is the move's or its own.
+    const moveIds = [...(move ? [move.id] : []), ...leftBehind.map(({ stamp }) => stamp)]
+    return moveIds.some((moveId) => arrivalId(spec.Name, moveId) === id)
+  })
 }
 
 function nameIn(view: StoreView, change: Change): string | undefined {
@@ -204,6 +205,10 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
       old.description.VolumeProblem === next.description.VolumeProblem &&
       isDeepStrictEqual(old.description.RemovedVolumes, next.description.RemovedVolumes)
     return isSame && old.readySince === next.readySince ? [] : [next.id]
+  }
+  if (next?.kind === 'task' && old?.kind === 'task' && next.nodeId) {
+    const [had, has] = [old, next].map(({ spec }) => imageVolumePaths(spec.ContainerSpec).join())
+    if (had !== has) return [next.nodeId]
   }
   if (next?.kind === 'task' && old?.kind === 'task' && next.nodeId && old.status.state !== next.status.state) {
     const isPrepared = compareTaskStates(next.status.state, 'ready') >= 0
