@@ -6,7 +6,7 @@ import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { Write } from '../machine/simulated-volumes.ts'
 import type { CaseNode } from './case-node.ts'
-import { type FolderCase, isData } from './folder-case.ts'
+import { type FolderCase, isData, ties } from './folder-case.ts'
 
 export type FolderCheck =
   /** No task starts on other data than its replica last wrote, unless a deliberate act says so. */
@@ -134,7 +134,7 @@ export class FolderLedger {
       const what = `${serviceName}.${slot} starts on ${node.name} with ${found.length} writes in ${name}`
       const others = this.owned.filter(({ last }) => last.name === name)
       if (!writes) {
-        if (!isFolder(name) && found.length === 0 && others.length > 0) this.#breach('no-stand-in', what)
+        if ((ties(this.#given) || !isFolder(name)) && found.length === 0 && others.length > 0) this.#breach('no-stand-in', what)
         continue
       }
       const siblings = others.filter((one) => one.service === serviceName && one.slot !== slot)

@@ -73,7 +73,7 @@ export async function performFolderStep(world: FolderWorld, { kind, node: number
     case 'empty by hand':
       return empty(world, node)
     case 'unmount':
-      if (!isBusy(node)) node.folders.isMounted = false
+      if (!isBusy(node)) node.folders.unmount()
       return
     case 'reboot without the disk':
       return rebootWithoutDisk(world, node)
@@ -86,11 +86,11 @@ export async function performFolderStep(world: FolderWorld, { kind, node: number
       const away = cluster.cut([node.name], ALONE_MS)
       await world.settle()
       crash(node)
-      node.folders.isMounted = false
+      node.folders.unmount()
       return clock.wait(away, 2 * ALONE_MS)
     }
     case 'mount':
-      for (const one of members) one.folders.isMounted = true
+      for (const one of members) one.folders.mount()
       return
     case 'give up':
       return isFolder(source) && world.giveUp(node, source)
@@ -156,7 +156,7 @@ function isBusy({ engine }: CaseNode): boolean {
 async function rebootWithoutDisk({ clock }: FolderWorld, node: CaseNode): Promise<void> {
   if (node.isOn) node.powerOff()
   await clock.advance(5_000)
-  node.folders.isMounted = false
+  node.folders.unmount()
   node.powerOn()
 }
 

@@ -59,14 +59,14 @@ export async function endWaits(world: FolderWorld): Promise<void> {
 }
 
 async function repair(world: FolderWorld, node: CaseNode): Promise<void> {
-  node.folders.isMounted = true
+  node.folders.mount()
   if (!node.isOn) node.powerOn()
   if (!isOpen(world, node)) await world.updateNode(node.name, { Availability: 'active', Labels: LABELS })
 }
 
 function isOpen({ cluster }: FolderWorld, { name, isOn, folders }: CaseNode): boolean {
   const { Availability, Labels } = cluster.store.get('node', name)?.spec ?? {}
-  return isOn && folders.isMounted && Availability === 'active' && Labels?.fit !== undefined
+  return isOn && !folders.lacksDisk && Availability === 'active' && Labels?.fit !== undefined
 }
 
 /** The newest task of a replica that has not come to run. */

@@ -18,7 +18,6 @@ export type FileSystem = Map<string, Write[]>
 export class SimulatedFolders {
   /** Whether a folder with files is too large for a digest. */
   areLarge = false
-  isMounted = true
   /** called when a folder changes whose digest the node has reported */
   onChange: () => void = () => {}
   readonly #host: string
@@ -28,6 +27,7 @@ export class SimulatedFolders {
   readonly #server: FileSystem
   readonly #changedMs = new Map<string, number>()
   readonly #watched = new Set<string>()
+  #isMounted = true
   #noted: string | undefined
   #large: Readonly<Record<string, string>> = {}
 
@@ -36,6 +36,24 @@ export class SimulatedFolders {
     this.#host = host
     this.#clock = clock
     this.#server = server
+  }
+
+  /** Whether the data disk is not mounted, and nothing has been written in its place. */
+  get lacksDisk(): boolean {
+    return !this.#isMounted && ![...this.#root].some(([path, writes]) => isWithin(path, MOUNT_POINT) && writes.length > 0)
+  }
+
+  /** Never hides files. */
+  mount(): void {
+    this.#isMounted ||= this.lacksDisk
+  }
+
+  unmount(): void {
+    this.#isMounted = false
+  }
+
+  isMountPoint(path: string): boolean {
+    return path === MOUNT_POINT && this.#isMounted
   }
 
   /** undefined if the folder is missing */
@@ -95,7 +113,7 @@ export class SimulatedFolders {
 
   #fileSystemOf(path: string): FileSystem {
     if (isWithin(path, FILE_SERVER)) return this.#server
-    return this.isMounted && isWithin(path, MOUNT_POINT) ? this.#disk : this.#root
+    return this.#isMounted && isWithin(path, MOUNT_POINT) ? this.#disk : this.#root
   }
 
   #stateOf(path: string): BindSourceState {

@@ -6,6 +6,7 @@ import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { Labels } from '../../../src/api/spec.ts'
 import type { Command, Inventory } from '../../../src/api/volumes/commands.ts'
+import { arrivalId, type FoundFolder } from '../../../src/api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../../src/api/volumes/labels.ts'
 import {
   captured,
@@ -87,6 +88,8 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly #copies = new Map<string, Map<number | 'incoming', Copy>>()
   /** by name of a frozen volume: the lineage of its copy */
   readonly #captured = new Map<string, Lineage | undefined>()
+  /** the ids of the copies that have become folders, until they are dropped */
+  readonly #installed = new Set<string>()
   readonly #freezes = new Set<readonly string[]>()
   /** by name of a frozen volume, if its containers go on before all is sent */
   readonly #readers = new Map<string, PauseReaders>()
@@ -226,6 +229,14 @@ export class SimulatedVolumes implements NodeVolumes {
     return { volumes, copies, problem: '', rsync: '3.2.7', hasReflinks: false, freeBytes: 1 }
   }
 
+  async checkFolders({ folders: paths }: Command<'check-folders'>): Promise<readonly FoundFolder[]> {
+    return paths.map((path) => {
+      if (this.#folders?.isMountPoint(path)) throw new CodedError('FOLDER_FIXED', `${path} is a mount point`)
+      const count = this.contentsOf(path)?.length
+      return { path, kind: count === undefined ? 'missing' : count > 0 ? 'folder' : 'empty', diskBytes: 1, parents: [] }
+    })
+  }
+
   async hook({ name }: Command<'hook'>): Promise<void> {
     for (const task of this.writersOf(name)) this.#write(task)
   }
@@ -334,6 +345,9 @@ export class SimulatedVolumes implements NodeVolumes {
   }
 
   async rename({ volume, keepAs }: Command<'rename'>): Promise<void> {
+    const { name, stamp } = volume
+    const isDone = this.contentsOf(keepAs) || (stamp !== '' && !this.#installed.has(arrivalId(name, stamp)))
+    if (this.#foldersFor(name) && isDone) return
     if (!(await this.absence(volume))) this.#vacate(volume.name, keepAs)
   }
 
@@ -347,11 +361,15 @@ export class SimulatedVolumes implements NodeVolumes {
   async drop({ id, coveredBy }: Command<'drop'>): Promise<void> {
     for (const [generation, { lineage }] of this.#whole(id))
       if (covers(coveredBy, lineage)) this.#copies.get(id)?.delete(generation)
-    if (this.#whole(id).size === 0) this.#copies.delete(id)
+    if (this.#whole(id).size > 0) return
+    this.#copies.delete(id)
+    this.#installed.delete(id)
   }
 
   async #installFolder(folders: SimulatedFolders, { volume, generation, keepAs }: Command<'install'>): Promise<void> {
+    if (this.#installed.has(volume.id)) return
     const { writes } = this.#take(volume.id, generation)
+    this.#installed.add(volume.id)
     folders.rename(volume.name, keepAs)
     folders.set(volume.name, writes)
     this.onFolder(volume.name)
