@@ -156,6 +156,7 @@ t.test('the rollback of an update that has moved a writer returns to the data', 
   const c = await start(spec([BIND]), ['missing', 'missing', 'local'])
   await places(c)
   for (const id of ['n1', 'n2']) await report(c, id, 'local')
+  await contain(c, EMPTY_FOLDER, EMPTY_FOLDER, 'a')
   await constrain(c, ['node.id==n2'], 'crash')
   await c.untilUpdate('db', 'paused')
   await c.rollBack('db')
@@ -299,7 +300,10 @@ t.test('a one-off command waits for the node with the data, and names both', asy
   const running = await startOnLast()
   t.equal(running.tasks(await run(running))[0]?.nodeId, 'n3')
   await running.takeDown('n3')
-  t.match(oneOffJson(running.store, await run(running)).Reason, /node n3, which has the directory \/srv\/db.*comes back/)
+  t.match(
+    oneOffJson(running.store, await run(running)).Reason,
+    /node n3, which has the directory \/srv\/db.*comes back/,
+  )
 })
 
 t.test('the first replica finds what a one-off command has written', async (t) => {

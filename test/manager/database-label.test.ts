@@ -123,7 +123,10 @@ t.test('the plan and the first deployment state the role', async (t) => {
   t.equal(roleLine(c.store, database({ container: REDIS })), undefined)
   const pair = ['a', 'b'].map((Name) => ({ ...database({ stack: 'new' }), Name }))
   const text = planText(plan(c, ...pair))
-  t.same([/^ +[ab] is a database/gm, /^ +[ab] has no failover .*\/srv\/pg/gm].map((one) => text.match(one)?.length), [2, 2])
+  t.same(
+    [/^ +[ab] is a database/gm, /^ +[ab] has no failover .*\/srv\/pg/gm].map((one) => text.match(one)?.length),
+    [2, 2],
+  )
   t.match(specWarnings(c.store, pair[0]!).join('\n'), /^a is a database/)
   t.same(specWarnings(c.store, pair[0]!, pair[0]), [], 'a later deployment is silent')
 })

@@ -87,9 +87,11 @@ t.test('`volume use` starts the replica on a copy, and it never returns to the o
       if (leave === 'removal') await retire(c, 'n1', true)
       else await (leave === 'drain' ? c.setAvailability('n1', 'drain') : c.takeDown('n1'))
       t.equal(await places(c), '')
-      for (const time of ['first', 'second']) t.same(await use(c, 'n3//srv/pg/'), { Used: ['n3//srv/pg'], Replaced: [] }, time)
+      for (const time of ['first', 'second'])
+        t.same(await use(c, 'n3//srv/pg/'), { Used: ['n3//srv/pg'], Replaced: [] }, time)
       t.same([await places(c), blockers(c), bindDataProblems(c.store)], ['n3', '', []], leave)
       if (leave !== 'removal') await (leave === 'drain' ? c.setAvailability('n1', 'active') : c.bringBack('n1'))
+      await finds(c, 'n2', 'empty')
       await c.setAvailability('n3', 'drain')
       t.equal(await places(c), '')
     }
@@ -115,14 +117,17 @@ t.test('`volume use` refuses what cannot be a whole copy, but waits for the next
   t.equal(await places(c), 'n2')
 })
 
-t.test('of several replicas, `volume use` means the one that waits, and puts no two servers on one folder', async (t) => {
-  const c = await startDatabase(database({ replicas: 2 }), 'copy')
-  await c.takeDown('n1')
-  await places(c)
-  await t.rejects(use(c, 'n2//srv/pg'), /the database db.2 has its own data there/)
-  await use(c, 'n3//srv/pg')
-  t.equal(await places(c), 'n3 n2')
-})
+t.test(
+  'of several replicas, `volume use` means the one that waits, and puts no two servers on one folder',
+  async (t) => {
+    const c = await startDatabase(database({ replicas: 2 }), 'copy')
+    await c.takeDown('n1')
+    await places(c)
+    await t.rejects(use(c, 'n2//srv/pg'), /the database db.2 has its own data there/)
+    await use(c, 'n3//srv/pg')
+    t.equal(await places(c), 'n3 n2')
+  },
+)
 
 t.test('a constraint that a deployment has changed releases the folder, and `status` names it', async (t) => {
   const c = await startDatabase()
@@ -142,6 +147,7 @@ t.test('a changed label of a node releases nothing, also if the constraint came 
   await places(c)
   await label(c, 'n2', { db: 'yes' })
   await label(c, 'n1', {})
+  await c.kill(c.running('db')[0]!)
   t.equal(await places(c), '')
   t.match(waitText(c), /node.labels.db==yes: the node has none.*volume move n1\/\/srv\/pg/)
   await constrain(c, 'node.labels.db==yes', 'node.id!=n3')
@@ -150,17 +156,20 @@ t.test('a changed label of a node releases nothing, also if the constraint came 
   t.strictSame(await deploy(c, 'db', 'shop', 'node.labels.db==yes'), [''])
 })
 
-t.test('after `node rm --force`, a replica takes its rejoined machine, or a node that a constraint names', async (t) => {
-  for (const way of ['rejoin', 'constraint']) {
-    const c = await startDatabase(database({ container: WIKI }), 'copy')
-    await t.rejects(retire(c, 'n1'), /directory \/srv\/pg/)
-    await retire(c, 'n1', true)
-    await constrain(c, 'node.id!=n2')
-    t.equal(await places(c), '')
-    await (way === 'rejoin' ? finds(c, 'n3', 'original') : constrain(c, 'node.id==n3'))
-    t.equal(await places(c), 'n3', way)
-  }
-})
+t.test(
+  'after `node rm --force`, a replica takes its rejoined machine, or a node that a constraint names',
+  async (t) => {
+    for (const way of ['rejoin', 'constraint']) {
+      const c = await startDatabase(database({ container: WIKI }), 'copy')
+      await t.rejects(retire(c, 'n1'), /directory \/srv\/pg/)
+      await retire(c, 'n1', true)
+      await constrain(c, 'node.id!=n2')
+      t.equal(await places(c), '')
+      await (way === 'rejoin' ? finds(c, 'n3', 'original') : constrain(c, 'node.id==n3'))
+      t.equal(await places(c), 'n3', way)
+    }
+  },
+)
 
 t.test('a service that is deployed again or renamed waits, and its node cannot be removed meanwhile', async (t) => {
   for (const name of ['db', 'renamed']) {
@@ -184,23 +193,26 @@ t.test('a new deployment starts afresh and says so, if `node rm` has let its fol
   }
 })
 
-t.test('a new deployment passes over a folder that is deleted, ruled out, or of another stack and drained', async (t) => {
-  for (const [stack, found, Constraints, isDown, place] of [
-    ['shop', 'original', [], false, ''],
-    ['shop', 'missing', [], false, 'n2'],
-    ['shop', 'original', ['node.id==n2'], false, 'n2'],
-    ['blog', 'original', [], false, 'n2'],
-    ['blog', 'original', [], true, ''],
-  ] as const) {
-    const c = await startDatabase()
-    await remove(c)
-    await c.setAvailability('n1', 'drain')
-    await finds(c, 'n1', found)
-    if (isDown) await c.takeDown('n1')
-    const said = await deploy(c, 'new', stack, ...Constraints)
-    t.same([said.pop(), /new starts afresh/.test(said.join())], [place, place !== ''], `${stack}, ${found}`)
-  }
-})
+t.test(
+  'a new deployment passes over a folder that is deleted, ruled out, or of another stack and drained',
+  async (t) => {
+    for (const [stack, found, Constraints, isDown, place] of [
+      ['shop', 'original', [], false, ''],
+      ['shop', 'missing', [], false, 'n2'],
+      ['shop', 'original', ['node.id==n2'], false, 'n2'],
+      ['blog', 'original', [], false, 'n2'],
+      ['blog', 'original', [], true, ''],
+    ] as const) {
+      const c = await startDatabase()
+      await remove(c)
+      await c.setAvailability('n1', 'drain')
+      await finds(c, 'n1', found)
+      if (isDown) await c.takeDown('n1')
+      const said = await deploy(c, 'new', stack, ...Constraints)
+      t.same([said.pop(), /new starts afresh/.test(said.join())], [place, place !== ''], `${stack}, ${found}`)
+    }
+  },
+)
 
 t.test('`stack rm --volumes` forgets the folders of that stack alone', async (t) => {
   const c = await startDatabase()

@@ -50,20 +50,23 @@ t.test('any program waits for its drained node, whatever the others have in that
   }
 })
 
-t.test('the drain, the task and `status` name the commands that go on, as soon as the replica has stopped', async (t) => {
-  const c = await startDatabase(database({ container: WIKI }), 'empty', 'small')
-  for (let crashes = 0; crashes < 3; crashes++) {
-    await c.kill(c.running('db')[0]!)
-    await c.untilRunning('db', 1)
-  }
-  await c.setAvailability('n1', 'drain')
-  await c.clock.advance(5_000)
-  const commands =
-    /\/srv\/pg.*--availability active n1`.*volume move n1\/\/srv\/pg NODE`.*volume use NODE\/\/srv\/pg`.*volume rm --force n1\/\/srv\/pg`.*binds=anywhere/s
-  t.match(blockers(c), commands)
-  t.match(waitText(c), commands)
-  t.match(problems(c), [{ Severity: 'critical', Cause: commands }])
-})
+t.test(
+  'the drain, the task and `status` name the commands that go on, as soon as the replica has stopped',
+  async (t) => {
+    const c = await startDatabase(database({ container: WIKI }), 'empty', 'small')
+    for (let crashes = 0; crashes < 3; crashes++) {
+      await c.kill(c.running('db')[0]!)
+      await c.untilRunning('db', 1)
+    }
+    await c.setAvailability('n1', 'drain')
+    await c.clock.advance(5_000)
+    const commands =
+      /\/srv\/pg.*--availability active n1`.*volume move n1\/\/srv\/pg NODE`.*volume use NODE\/\/srv\/pg`.*volume rm --force n1\/\/srv\/pg`.*binds=anywhere/s
+    t.match(blockers(c), commands)
+    t.match(waitText(c), commands)
+    t.match(problems(c), [{ Severity: 'critical', Cause: commands }])
+  },
+)
 
 t.test('a replica waits for a dead node without a time limit, also under a new leader', async (t) => {
   const c = await startDatabase(database({ container: WIKI }), 'empty', 'just changed')

@@ -1,10 +1,10 @@
 // What the manager concludes from a node's description: its architecture, and the contents of its folders.
 
-import { aNode } from '../support/objects.ts'
 import t from 'tap'
 import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
 import { platformArchitecture } from '../../src/manager/tasks/architecture.ts'
 import { hasSameFolder } from '../../src/manager/tasks/bind-data.ts'
+import { aNode } from '../support/objects.ts'
 
 const path = '/srv/data'
 

@@ -28,7 +28,8 @@ export function dataFolders(slot: SlotSpec, clusterLabels?: Labels): readonly Da
     const stays = labelledToStay(true, {}, slot.serviceLabels, clusterLabels)
     if (stays || dataMounts(alone).some((one) => isStoredMount(one, slot.serviceLabels)))
       found.set(source.path, { ...source, ties: 'always' })
-    else if (!isLogMount(mount)) found.set(source.path, { ...source, ties: stays === false ? 'never' : 'with-contents' })
+    else if (!isLogMount(mount))
+      found.set(source.path, { ...source, ties: stays === false ? 'never' : 'with-contents' })
   }
   return [...found.values()]
 }

@@ -26,7 +26,9 @@ export async function warnAboutFolders(context: Context, nodeId: string, name: s
   const drain = await client.json<DrainJson>('GET', `/swarmd/nodes/${nodeId}/drain`).catch(() => undefined)
   const folders = drain?.Obstacles.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
-    context.stderr.write(`WARNING: replicas wait for their data while node ${name} is drained:\n${blockersText(folders)}\n`)
+    context.stderr.write(
+      `WARNING: replicas wait for their data while node ${name} is drained:\n${blockersText(folders)}\n`,
+    )
   nameFolders(context, drain, name)
 }
 

@@ -1,14 +1,14 @@
 // Keeps a task away from nodes that lack the sources of its bind mounts.
 
-import { folderMark } from '../tasks/bind-data.ts'
-import { nodeSuitsTask } from '../tasks/constraint.ts'
-import { folderClaims } from '../tasks/folder-ties.ts'
 import { bindSources, EMPTY_FOLDER, isSystemPath } from '../../api/mounts/bind-sources.ts'
 import type { Node, Task } from '../../api/objects.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { folderMark } from '../tasks/bind-data.ts'
+import { nodeSuitsTask } from '../tasks/constraint.ts'
+import { folderClaims } from '../tasks/folder-ties.ts'
 import { hasEnded, isReadyAndActive } from '../tasks/slots.ts'
 import type { SharedFilter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'

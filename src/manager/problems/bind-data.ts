@@ -1,6 +1,5 @@
 // Data of bind mounts that has stayed on a node when its replica had to leave.
 
-import { isOfDatabase } from '../tasks/folder-ties.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
@@ -8,6 +7,7 @@ import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { folderMark, followsBindData, hasSameFolder, lacksContents, writesTo } from '../tasks/bind-data.ts'
 import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
+import { isOfDatabase } from '../tasks/folder-ties.ts'
 import { isDown, isLive, newest } from '../tasks/slots.ts'
 import { nodeName, volumeReference } from '../volumes/records/volume-texts.ts'
 import { command, ofService } from './problem.ts'
@@ -60,7 +60,12 @@ function leftBehind(view: StoreView, volume: Volume, claim: VolumeSlot): Problem
  * Whether the old directory has the same contents as the one on the new node, at the time of the move or now. A node that returns may
  * report other contents, if the old task wrote after the node's last report.
  */
-function holdsNothingNew(view: StoreView, { nodeId, spec }: Volume, { contents }: VolumeSlot, newNodeId: string): boolean {
+function holdsNothingNew(
+  view: StoreView,
+  { nodeId, spec }: Volume,
+  { contents }: VolumeSlot,
+  newNodeId: string,
+): boolean {
   const [before, now] = [nodeId, newNodeId].map((id) => wholeView(view).get('node', id))
   if (!before?.description.BindSources?.[spec.Name]) return contents !== undefined
   const mark = folderMark(before, spec.Name)

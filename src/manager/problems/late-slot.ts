@@ -1,6 +1,5 @@
 // Decides whether a slot without a running task is late. Updates, drains and deployments leave slots empty for a while.
 
-import { neededFolders } from '../tasks/folder-ties.ts'
 import { wasDown } from '../../api/convergence/failure-series.ts'
 import { taskWait } from '../../api/convergence/slot-condition.ts'
 import { followsExit0 } from '../../api/convergence/slot-task.ts'
@@ -17,6 +16,7 @@ import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeSuitsTask } from '../tasks/constraint.ts'
+import { neededFolders } from '../tasks/folder-ties.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { awaitsNode, hasEnded, isLive, mayRun } from '../tasks/slots.ts'
@@ -71,7 +71,9 @@ function isStranded(view: StoreView, task: Task): boolean {
   const service = view.get('service', task.serviceId)
   return (service ? neededFolders(view, service, task.slot) : []).some(({ record }) => {
     const home = view.get('node', record.nodeId)
-    return !record.move && !record.restore && (!home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task))
+    return (
+      !record.move && !record.restore && (!home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task))
+    )
   })
 }
 

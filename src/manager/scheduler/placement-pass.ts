@@ -8,7 +8,6 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { folderPreferences } from '../placement/folder-preferences.ts'
 import { filledSourcePreference } from '../placement/bind-source-filter.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
 import { diskPreference } from '../placement/disk-preference.ts'
@@ -26,6 +25,7 @@ import {
   Tally,
   usesWireguard,
 } from '../placement/filters.ts'
+import { folderPreferences } from '../placement/folder-preferences.ts'
 import { formerNodePreference } from '../placement/former-node.ts'
 import { mayKeepRoom, stoppedForMoves } from '../placement/kept-room.ts'
 import type { NodeInfo } from '../placement/node-info.ts'

@@ -44,8 +44,9 @@ export function folderClaims(view: StoreView, slot: Replica): readonly FolderCla
     // A one-off command never goes on without the data, because it would succeed without doing its work.
     const left = slot.oneOff ? claimsIn(view.volumesLeftBy(slot.serviceName), 'leftBy', isOwn) : []
     if (left.length > 0) return left
-    return claimsIn(view.volumesNamed(folder.path), 'slots', (name) => !view.byName('service', name))
-      .sort((a, b) => compareText(b.record.usedAt, a.record.usedAt))
+    return claimsIn(view.volumesNamed(folder.path), 'slots', (name) => !view.byName('service', name)).sort((a, b) =>
+      compareText(b.record.usedAt, a.record.usedAt),
+    )
   })
 }
 
@@ -173,7 +174,9 @@ function firstOfEach(claims: readonly FolderClaim[]): readonly FolderClaim[] {
 function isRuledOut(slot: SlotSpec, { constraints }: VolumeSlot, home: Node | undefined): boolean {
   const added = constraints ? taskConstraints(slot).filter(({ text }) => !constraints.includes(text)) : []
   if (home) return !nodeMeets(home, added)
-  return added.some(({ key, operator }) => operator === '==' && ['node.id', 'node.hostname'].includes(key.toLowerCase()))
+  return added.some(
+    ({ key, operator }) => operator === '==' && ['node.id', 'node.hostname'].includes(key.toLowerCase()),
+  )
 }
 
 function markOf(view: StoreView, { nodeId, spec, lastMark }: Volume): string | undefined {

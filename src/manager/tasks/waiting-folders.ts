@@ -15,7 +15,9 @@ export function waitingFolders(view: StoreView): readonly WaitingFolder[] {
     const { Name = '' } = service.spec
     const claims = view.volumesOfService(Name).flatMap(({ slots }) => slots.filter((one) => one.service === Name))
     const slots = new Set(claims.map(({ slot }) => slot))
-    const records = new Set([...slots].flatMap((slot) => neededFolders(view, service, slot).map(({ record }) => record)))
+    const records = new Set(
+      [...slots].flatMap((slot) => neededFolders(view, service, slot).map(({ record }) => record)),
+    )
     return [...records].map((record) => ({ service, record }))
   })
 }

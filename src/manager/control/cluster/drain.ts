@@ -1,18 +1,18 @@
 // Says what a drain still waits for: the tasks that have not left the node, and the volumes that have not moved. Pure.
 
-import { lacksContents } from '../../tasks/bind-data.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
-import { groupOfTask } from '../../volumes/records/volume-users.ts'
-import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import type { Node, Task } from '../../../api/objects.ts'
 import type { BlockerJson, DrainJson } from '../../../api/volumes/retirement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { lacksContents } from '../../tasks/bind-data.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { latestEnd } from '../../tasks/other-task.ts'
 import { isDown, isLive, mayRun, newest } from '../../tasks/slots.ts'
 import { stopAtMs } from '../../tasks/stop-time.ts'
+import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import { moveHolders } from '../../volumes/moves/move-holders.ts'
 import { toSecond } from '../../volumes/records/volume-texts.ts'
+import { groupOfTask } from '../../volumes/records/volume-users.ts'
 import { drainObstacles, volumeBlockers } from '../../volumes/removal/retirement.ts'
 
 const MAX_FAILED_SUCCESSORS = 3

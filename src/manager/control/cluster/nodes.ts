@@ -1,8 +1,6 @@
 // Changes, removes and lists nodes. Checks that a demotion leaves a quorum of managers.
 
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
-import { folderMark } from '../../tasks/bind-data.ts'
-import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import type { Node } from '../../../api/objects.ts'
 import type { NodeSpec } from '../../../api/spec.ts'
 import { managerRefusal, refusal } from '../../../api/validation/refusal.ts'
@@ -15,7 +13,9 @@ import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../../store/types.ts'
+import { folderMark } from '../../tasks/bind-data.ts'
 import { hasEnded } from '../../tasks/slots.ts'
+import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { volumeBlockers } from '../../volumes/removal/retirement.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'

@@ -1,21 +1,21 @@
 // States in one line that a service has no failover, because its replicas wait for their folders.
 
 import { hasFeature } from '../../../api/feature-levels.ts'
+import { EMPTY_FOLDER } from '../../../api/mounts/bind-sources.ts'
 import { type DataFolder, dataFolders } from '../../../api/mounts/data-folders.ts'
 import { externalHost } from '../../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { BINDS_LABEL } from '../../../api/volumes/labels.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
+import { isScheduled } from '../../cron/schedule-of.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { folderMark, hasSameFolder, isSharedPath } from '../../tasks/bind-data.ts'
 import { nodeSuitsService } from '../../tasks/constraint.ts'
-import { EMPTY_FOLDER } from '../../../api/mounts/bind-sources.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { serviceRole } from '../../tasks/service-role.ts'
 import { serviceKind } from '../../tasks/service-settings.ts'
-import { isScheduled } from '../../cron/schedule-of.ts'
 
 const NAMED_FOLDERS = 3
 
@@ -28,13 +28,18 @@ export function failoverLine(view: StoreView, spec: ServiceSpec): string | undef
   const waits = hasFeature(whole.cluster(), 'folderData') || serviceRole(view, spec)?.place !== undefined
   const isEverywhere = (folder: DataFolder): boolean => {
     const mark = folderMark(nodes[0]!, folder.path)
-    return nodes.every((node) => isSharedPath(node, folder.path) || (mark !== EMPTY_FOLDER && hasSameFolder(node, folder, mark)))
+    return nodes.every(
+      (node) => isSharedPath(node, folder.path) || (mark !== EMPTY_FOLDER && hasSameFolder(node, folder, mark)),
+    )
   }
   const folders = dataFolders(slotOf({ id: '', spec }, 1), whole.cluster()?.spec.Labels)
   const always = folders.filter(({ ties }) => ties === 'always')
   const others = folders.filter((folder) => waits && folder.ties === 'with-contents' && !isEverywhere(folder))
   if (always.length + others.length === 0) return undefined
-  const paths = someOf([...always, ...others].map(({ path }) => path), NAMED_FOLDERS)
+  const paths = someOf(
+    [...always, ...others].map(({ path }) => path),
+    NAMED_FOLDERS,
+  )
   const line = `${spec.Name ?? 'the service'} has no failover`
   if (always.length > 0) return printable(`${line}: a replica waits for the node with its ${paths}`)
   return printable(

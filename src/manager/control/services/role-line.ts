@@ -18,5 +18,7 @@ export function roleLine(view: StoreView, spec: ServiceSpec): string | undefined
   if (!role || !(role.place || isSole)) return undefined
   const who = role.saidBy === 'label' ? `says its label ${DATABASE_LABEL}` : 'guessed from its image and command'
   const rules = isSole ? ': one server at a time; updates are stop-first' : ''
-  return printable(`${name} is a database with its data in ${role.directory ?? 'a volume of its image'}, ${who}${rules}`)
+  return printable(
+    `${name} is a database with its data in ${role.directory ?? 'a volume of its image'}, ${who}${rules}`,
+  )
 }

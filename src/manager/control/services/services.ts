@@ -149,11 +149,7 @@ function withScaleNoted(current: Service, next: Service): Service {
   return isZero === hasZeroReplicas(current.spec) ? next : { ...next, scaled: isZero ? 'to-zero' : 'from-zero' }
 }
 
-export function specWarnings(
-  view: StoreView,
-  spec: ServiceSpec,
-  before?: ServiceSpec,
-): readonly string[] {
+export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
   const role = before ? undefined : roleLine(view, spec)
   // Check against the whole store, because a route may use the middleware of a service that the caller cannot see.
   const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => redactedText(view, text))

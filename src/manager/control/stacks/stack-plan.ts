@@ -1,6 +1,5 @@
 // Plans the deployment of a stack: which of its objects exist already, and which services an update would restart.
 
-import { failoverLine } from '../services/failover-line.ts'
 import { createHash } from 'node:crypto'
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
@@ -35,6 +34,7 @@ import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isSoleServer } from '../../tasks/sole-server.ts'
+import { failoverLine } from '../services/failover-line.ts'
 import { freshStartWarnings } from '../services/fresh-start-warnings.ts'
 import { roleLine } from '../services/role-line.ts'
 import { tasksReplaced } from '../services/tasks-replaced.ts'

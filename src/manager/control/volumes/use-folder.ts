@@ -50,7 +50,9 @@ function placeOf(view: StoreView, input: string): { readonly nodeId: string; rea
   if (node && path) return { nodeId: find(view, 'node', node).id, path: pathOfFolder(path) }
   if (isFolder(input)) throw new CodedError('INVALID_ARGUMENT', `name the node with the copy, as in NODE/${input}`)
   const record = view.get('volume', input)
-  return record && isFolder(record.spec.Name) ? { nodeId: record.nodeId, path: pathOfFolder(record.spec.Name) } : undefined
+  return record && isFolder(record.spec.Name)
+    ? { nodeId: record.nodeId, path: pathOfFolder(record.spec.Name) }
+    : undefined
 }
 
 /** Gives the claims to the copy; undefined if it has them already. @throws {CodedError} CONFLICT */
@@ -70,7 +72,8 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
   }
   const here = view.volumeAt(node.id, old.spec.Name)
   const busy = [old, here].find((one) => one?.move || one?.restore || one?.leftBehind.length)
-  if (busy) throw refuse(busy.restore ? beingRestored(busy) : 'it is being moved: `swarmctl volume move --stop` ends that')
+  if (busy)
+    throw refuse(busy.restore ? beingRestored(busy) : 'it is being moved: `swarmctl volume move --stop` ends that')
   const [writer] = writersOf(view, old)
   if (writer)
     throw refuse(

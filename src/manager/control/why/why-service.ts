@@ -1,7 +1,6 @@
 // `swarmctl why` for a service: how many of its tasks run, why the others do not, the state of its update, and the last
 // events.
 
-import { failoverLine } from '../services/failover-line.ts'
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
@@ -47,6 +46,7 @@ import { awaitsNode, hasEnded, hasNoNode, isLive, isOlder, isRunning, isStarting
 import { volumeLines } from '../../volumes/advice/problems.ts'
 import { volumeWaitReason } from '../../volumes/placement/task-wait-lines.ts'
 import { whyRoutes } from '../routes/routes.ts'
+import { failoverLine } from '../services/failover-line.ts'
 import { jobSummaryJson } from '../services/job-json.ts'
 import { rebalanceStatus } from '../services/rebalance.ts'
 import { roleLine } from '../services/role-line.ts'

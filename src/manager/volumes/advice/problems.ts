@@ -103,5 +103,9 @@ function unreachableLines(view: StoreView, volumes: VolumeGroup, nowMs: number):
   if (!volumes.some(isStranded) || volumes.some((volume) => rivalsOf(view, volume).length > 0)) return []
   const names = namesOf(volumes).toSorted().join(' with ')
   const unneeded = unneededText(view, volumes) ?? []
-  return [[`${nounOf(volumes[0])} ${names} is out of reach`, unneeded, ...waysBackTexts(view, volumes, nowMs)].flat().join(';\n')]
+  return [
+    [`${nounOf(volumes[0])} ${names} is out of reach`, unneeded, ...waysBackTexts(view, volumes, nowMs)]
+      .flat()
+      .join(';\n'),
+  ]
 }

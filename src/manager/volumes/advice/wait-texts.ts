@@ -1,6 +1,5 @@
 // Why a task waits for a volume, and the commands that end the wait.
 
-import { folderWays } from './folder-ways.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
@@ -28,6 +27,7 @@ import { isRestoring, type Restoring } from '../restores/restores.ts'
 import { choiceText, divergenceText } from './choice-texts.ts'
 import { activationCommand } from './closed-home.ts'
 import { constraintAdvice } from './constraint-advice.ts'
+import { folderWays } from './folder-ways.ts'
 import { lostPartners } from './lost-partners.ts'
 import { otherPlacesText } from './other-places.ts'
 import { waysBackTexts } from './way-texts.ts'

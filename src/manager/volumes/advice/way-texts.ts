@@ -1,7 +1,6 @@
 // Puts the ways back to a lost volume's data into words.
 
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
-import { copyWay } from './folder-ways.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
@@ -26,6 +25,7 @@ import { activationCommand } from './closed-home.ts'
 import { constraintAdvice } from './constraint-advice.ts'
 import { emptiedAdvice } from './emptied-advice.ts'
 import { hasOnlyExternalUsers } from './external-users.ts'
+import { copyWay } from './folder-ways.ts'
 import { lostPartners } from './lost-partners.ts'
 import { type CopyWay, emptyWay, type WayBack, waysBack } from './ways-back.ts'
 
@@ -43,7 +43,8 @@ export function waysBackTexts(view: StoreView, volumes: VolumeGroup, nowMs?: num
   const emptied = volumes.flatMap((volume) => emptiedAdvice(view, volume))
   const all = [...new Set([...volumes, ...lostPartners(view, volumes[0])])]
   const byHand = all.filter(({ spec }) => isFolder(spec.Name)).map(copyWay)
-  const constraints = has('copy') || has('backup') || emptied.length + byHand.length > 0 ? constraintAdvice(view, volumes[0]) : []
+  const constraints =
+    has('copy') || has('backup') || emptied.length + byHand.length > 0 ? constraintAdvice(view, volumes[0]) : []
   const texts = ways
     .map((way) => wayText(view, way, volumes, nowMs))
     .toSpliced(-1, 0, ...emptied, ...byHand)

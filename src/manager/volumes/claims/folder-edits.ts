@@ -42,7 +42,12 @@ export class FolderEdits {
     const { constraints } = old ?? {}
     const claim = { service, serviceId, slot, stack: stackOf(task), since: old?.since ?? now, image }
     this.change(record, { usedAt: now, ...(record.leftBy && { leftBy: without(record.leftBy, claim) }) })
-    this.put(record, { ...claim, ...(database && { database }), ...(hostname && { hostname }), ...(constraints && { constraints }) })
+    this.put(record, {
+      ...claim,
+      ...(database && { database }),
+      ...(hostname && { hostname }),
+      ...(constraints && { constraints }),
+    })
   }
 
   /** Keeps the current guest if it has the folder backed up; otherwise two such services would replace each other endlessly. */

@@ -22,7 +22,9 @@ export function neededVolumes(view: StoreView, given: Task): readonly Choice[] {
     return data.kind === 'own' ? [[data.volume]] : data.kind === 'found' ? [data.volumes] : []
   })
   const service = view.byName('service', task.serviceName)
-  const folders = folderTies(view, task).filter(({ record }) => service && needsFolder(view, service, task.slot, record))
+  const folders = folderTies(view, task).filter(
+    ({ record }) => service && needsFolder(view, service, task.slot, record),
+  )
   return [...volumes, ...folders.map(({ record }): Choice => [record])]
 }
 

@@ -1,7 +1,5 @@
 // Decides whether a node can leave the cluster without taking away data that a service's slot still needs. Pure.
 
-import { activationCommand } from '../advice/closed-home.ts'
-import { folderWays } from '../advice/folder-ways.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { VolumeCopy, VolumeMove } from '../../../api/volumes/record.ts'
@@ -10,6 +8,8 @@ import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { divergenceText } from '../advice/choice-texts.ts'
+import { activationCommand } from '../advice/closed-home.ts'
+import { folderWays } from '../advice/folder-ways.ts'
 import { noTargetText } from '../advice/no-target-text.ts'
 import { otherPlacesText } from '../advice/other-places.ts'
 import { newerWay, waysBackTexts } from '../advice/way-texts.ts'

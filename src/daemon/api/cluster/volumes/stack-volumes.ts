@@ -1,9 +1,9 @@
 // `DELETE /swarmd/stacks/{name}/volumes`: removes a stack's volumes on all nodes, with their records and copies.
 
-import { forgetStackFolders } from '../../../../manager/control/volumes/forget-stack-folders.ts'
 import type { Node } from '../../../../api/objects.ts'
 import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
+import { forgetStackFolders } from '../../../../manager/control/volumes/forget-stack-folders.ts'
 import { forgetVolume } from '../../../../manager/control/volumes/volume-maintenance.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { nodeName } from '../../../../manager/volumes/records/volume-texts.ts'
