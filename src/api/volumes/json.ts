@@ -55,6 +55,10 @@ export interface VolumeJson {
     readonly Warning?: string
     /** why a task of the volume has not been stopped yet */
     readonly Wait?: string
+    /** The outermost folders of the move. The source keeps each at `KeptAs`, and the target the files that it had there at `ReplacedAs`. */
+    readonly Folders?: readonly { readonly Name: string; readonly KeptAs: string; readonly ReplacedAs?: string }[]
+    /** with `Folders`: the volumes that go along */
+    readonly Volumes?: readonly string[]
   }
   /** An unfinished restore. `Node` is empty until one is chosen, and `Status` says what the restore does or waits for. */
   readonly Restore?: {

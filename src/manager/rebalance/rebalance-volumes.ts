@@ -5,6 +5,7 @@ import type { StoreView } from '../store/types.ts'
 import { sharedVolumes } from '../tasks/shared-volumes.ts'
 import { slotsWithData } from '../volumes/claims/seniority.ts'
 import { slotData } from '../volumes/claims/slot-data.ts'
+import { foldersOf } from '../volumes/moves/moving-folders.ts'
 import { movingGroup } from '../volumes/moves/moving-group.ts'
 import { groupOfTask, isFilled, trackedMounts, usersOf, type VolumeGroup } from '../volumes/records/volume-users.ts'
 
@@ -27,13 +28,15 @@ export function carriedVolumes(view: StoreView, task: Task, toNodeId: string): V
 }
 
 /**
- * Whether the task must stay on its node because of its data. That is so in four cases:
+ * Whether the task must stay on its node because of its data. That is so in five cases:
+ * - Its data includes a folder, which only the user moves.
  * - It reads a volume that another service writes, so it stays with that writer.
  * - It is the replica with the oldest data. A scale-down keeps this replica, so it must stay with that data.
  * - It shares a volume with the other replicas of a project's service.
  * - Moving its volumes would take other tasks or their volumes along, which would not balance the nodes.
  */
 export function isHeldByData(view: StoreView, task: Task): boolean {
+  if (foldersOf(carriedVolumes(view, task, '') ?? []).length > 0) return true
   const mounts = trackedMounts(view, task)
   if (mounts.length === 0) return false
   if (mounts.some((mount) => !mount.writes && slotData(view, task, mount).kind === 'found')) return true
@@ -41,7 +44,7 @@ export function isHeldByData(view: StoreView, task: Task): boolean {
   const [senior, ...juniors] = slotsWithData(view, service).filter((slot) => isFilled(view, service.id, slot))
   if (senior === task.slot && juniors.length > 0 && mounts.some(({ writes, isPerSlot }) => writes && !isPerSlot))
     return true
-  if (juniors.length > 0 && sharedVolumes(view, service.spec).length > 0) return true
+  if (juniors.length > 0 && sharedVolumes(view, service.spec).some(({ writes }) => writes)) return true
   const carried = carriedVolumes(view, task, '')
   if (carried && movingGroup(view, carried).volumes.length > carried.length) return true
   const users = (carried ?? []).flatMap((volume) => usersOf(view, volume))

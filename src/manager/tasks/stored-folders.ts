@@ -63,9 +63,11 @@ export function usesFolder(task: SlotSpec, name: string): boolean {
   )
 }
 
-/** The node as it will be when the restores have made these folders. */
-export function withFolders(node: Node, volumes: readonly Volume[]): Node {
-  const paths = volumes.flatMap(({ spec, restore }) => (restore && isFolder(spec.Name) ? pathOfFolder(spec.Name) : []))
+/** The node as it will be when the restores, or a move of all the volumes, have made these folders. */
+export function withFolders(node: Node, volumes: readonly Volume[], areMoved = false): Node {
+  const paths = volumes.flatMap(({ spec, restore }) =>
+    (areMoved || restore) && isFolder(spec.Name) ? pathOfFolder(spec.Name) : [],
+  )
   const made = Object.keys(node.description.BindSources ?? {}).filter((source) =>
     paths.some((path) => isWithin(source, path) || isWithin(path, source)),
   )

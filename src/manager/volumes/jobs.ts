@@ -2,8 +2,10 @@
 // during such a job, so each result is checked against the current records before it is stored.
 
 import { successorImage } from '../../api/images/next-image.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
+import { arrivalId } from '../../api/volumes/folder-moves.ts'
 import { contains, type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
@@ -15,17 +17,21 @@ import { unchanged } from '../store/unchanged.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { updated } from './claims/binding.ts'
+import { checkFolders } from './moves/folder-checks.ts'
 import { abandonMove, completeMove, isFromCopy, withMove } from './moves/moves.ts'
+import { tasksOnGroup, transferred } from './moves/moving-folders.ts'
 import { Transfer, type TransferOptions } from './moves/transfer.ts'
 import { failedCopy, type VolumeJob } from './next-step.ts'
 import { historyOf } from './records/history.ts'
 import { rivalsOf } from './records/lines.ts'
 import { nodeName } from './records/volume-texts.ts'
-import { lineageOf, namesOf, settingsOf, storedAs, tasksMounting, type VolumeGroup } from './records/volume-users.ts'
+import { lineageOf, namesOf, settingsOf, storedAs, type VolumeGroup } from './records/volume-users.ts'
 import { runRestoreJob, storeRestoreFailure } from './restores/restore-jobs.ts'
 import type { Surveyor } from './survey/surveyor.ts'
 
-export interface JobContext extends Omit<LoopOptions, 'subscribe'>, Omit<TransferOptions, 'toNodeId' | 'history'> {
+export interface JobContext
+  extends Omit<LoopOptions, 'subscribe'>,
+    Omit<TransferOptions, 'toNodeId' | 'history' | 'folders'> {
   readonly surveyor: Pick<Surveyor, 'survey' | 'catchUp'>
 }
 
@@ -43,17 +49,22 @@ export async function runJob(job: VolumeJob, context: JobContext): Promise<void>
   const index = await context.proposer.propose(context.group.map(unchanged))
   // After a restore, Raft indexes may be lower than the generations of existing copies.
   const generation = Math.max(index, ...context.group.flatMap(({ copies }) => copies.map((one) => one.generation + 1)))
-  const transfer = new Transfer({ ...context, toNodeId: job.nodeId, history: historyOf(context.view) })
   switch (job.kind) {
     case 'copy':
-      return copy(transfer, generation, context)
+      return copy(await transferTo(job.nodeId, context), generation, context)
     case 'move':
-      return advanceMove(job.move, transfer, generation, context)
+      return advanceMove(job.move, generation, context)
     case 'rename':
       return rename(job, context)
     case 'restore':
       return runRestoreJob(job, generation, context)
   }
+}
+
+async function transferTo(toNodeId: string, context: JobContext): Promise<Transfer> {
+  const { view, group } = context
+  const folders = await checkFolders(context, group, toNodeId)
+  return new Transfer({ ...context, group: transferred(group), toNodeId, history: historyOf(view), folders })
 }
 
 async function copy(transfer: Transfer, generation: number, context: JobContext): Promise<void> {
@@ -87,22 +98,18 @@ function later(volume: Volume, copied: Lineage | undefined): Lineage | undefined
   return copied?.stamp === volume.stamp && known && contains(copied, known) ? copied : volume.lineage
 }
 
-async function advanceMove(
-  move: VolumeMove,
-  transfer: Transfer,
-  generation: number,
-  context: JobContext,
-): Promise<void> {
+async function advanceMove(move: VolumeMove, generation: number, context: JobContext): Promise<void> {
   const { group, view } = context
   switch (move.phase) {
     case 'copying':
       // Ask the target for its volumes first: a node that has just joined may have newer data than this volume.
       await context.surveyor.survey(move.toNodeId, Number.MAX_SAFE_INTEGER, context.signal)
       await fetchImages(move.toNodeId, context)
-      if (tasksMounting(view, group[0].nodeId, namesOf(group)).length > 0) await transfer.approach()
+      if (tasksOnGroup(view, group[0].nodeId, group).length > 0)
+        await (await transferTo(move.toNodeId, context)).approach()
       return store(context, (current) => withMove(current, { ...move, phase: 'stopping' }))
     case 'stopping': {
-      const made = await transfer.finish(generation, 0)
+      const made = await (await transferTo(move.toNodeId, context)).finish(generation, 0)
       return store(context, (current) => withMove(current, { ...move, phase: 'installing', copy: made }))
     }
     case 'installing':
@@ -112,7 +119,7 @@ async function advanceMove(
 
 /** Pulls the images on the target while the tasks still run, so that a missing image ends the move before it stops them. */
 async function fetchImages(toNodeId: string, { group, view, commands, signal }: JobContext): Promise<void> {
-  const following = tasksMounting(view, group[0].nodeId, namesOf(group)).filter(
+  const following = tasksOnGroup(view, group[0].nodeId, group).filter(
     (task) => hasClients(task) && !isOfGlobalService(view, task),
   )
   for (const task of new Map(following.map((one) => [one.serviceId, one])).values()) {
@@ -128,14 +135,16 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
   const { toNodeId, cause, copy: { generation = 0, takenAt = '' } = {} } = move
   const lineages = new Map<string, Lineage | undefined>()
   const idOf = (volume: Volume): string =>
-    storedAs(
-      volume,
-      volume.copies.find((one) => one.nodeId === toNodeId && one.generation === generation),
-    )
-  for (const record of group) {
+    isFolder(volume.spec.Name)
+      ? arrivalId(volume.spec.Name, move.id)
+      : storedAs(
+          volume,
+          volume.copies.find((one) => one.nodeId === toNodeId && one.generation === generation),
+        )
+  for (const record of transferred(group)) {
     const { Name: name, Labels: labels } = record.spec
     const volume = { id: idOf(record), name, stamp: move.id }
-    const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
+    const keepAs = record.movedFolder?.replacedAs ?? keptName(name, 'replaced', formatTime(clock.wallMs()))
     // A user who recovers from one of several diverged volumes has chosen it, so it replaces the others.
     const replaces = [record, ...(cause === 'recovery' ? rivalsOf(view, record) : [])].flatMap(
       (one) => lineageOf(one) ?? [],
@@ -148,11 +157,11 @@ async function install(move: VolumeMove, context: JobContext): Promise<void> {
   if (group.some(({ spec }) => view.volumeAt(toNodeId, spec.Name)))
     await context.surveyor.survey(toNodeId, Number.MAX_SAFE_INTEGER, signal)
   await store(context, (current) => completeMove(view, current, move, lineages, { nowMs: clock.wallMs(), random }))
-  if (view.get('volume', group[0].id)?.stamp !== move.id) return
+  if (view.get('volume', group[0].id)?.nodeId !== toNodeId) return
   const fields = { volumes: namesOf(group), from: group[0].nodeId, to: toNodeId, cause }
   if (isFromCopy(move)) log.warn({ ...fields, takenAt }, 'volumes replaced by their copies')
   else log.info(fields, 'volumes moved')
-  for (const volume of group)
+  for (const volume of transferred(group))
     await commands.call(toNodeId, { kind: 'drop', id: idOf(volume), coveredBy: lineages.get(volume.id) }, signal)
 }
 

@@ -9,18 +9,20 @@ import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait } from '../loop/waits.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
-import { serversOf } from '../tasks/database-folder.ts'
+import { isBackedUpFolder } from '../tasks/default-folders.ts'
+import { hadContents } from '../tasks/folder-ties.ts'
 import { isRunningMigration } from '../tasks/migrations.ts'
 import { isRefused } from '../tasks/refused-node.ts'
 import { isOfGlobalService } from '../tasks/service-settings.ts'
 import { hasClients } from '../tasks/serving.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
-import { isStoredFolder } from '../tasks/stored-folders.ts'
 import { noTargetText, refusalsText } from './advice/no-target-text.ts'
 import { removed, updated } from './claims/binding.ts'
 import { hasReaders, misplacedTask } from './claims/misplaced-tasks.ts'
+import { folderObstacle, newcomerText } from './moves/folder-obstacles.ts'
 import { type Gathering, nextGathering } from './moves/gathering.ts'
 import { abandonMove, askToFollow, isFromCopy, isWanted, withMove } from './moves/moves.ts'
+import { copiedPart, foldersOf, readersAbove, tasksOnGroup } from './moves/moving-folders.ts'
 import { movingGroup, suitsAll } from './moves/moving-group.ts'
 import { type KeeperContext, newestUsableCopy, takeoverOf } from './moves/recovery.ts'
 import {
@@ -38,7 +40,6 @@ import { isContested } from './records/lines.ts'
 import { nodeName } from './records/volume-texts.ts'
 import {
   isImported,
-  namesOf,
   settingsOf,
   tasksMounting,
   usersOf,
@@ -120,13 +121,14 @@ function whileMoving(view: StoreView, group: VolumeGroup, move: VolumeMove, cont
   // The move waits while a database migration (tasks/migrations.ts) uses the volumes, which must neither stop halfway nor run twice.
   const hasStep = (id: string): boolean =>
     !isDown(view.get('node', id)) &&
-    tasksMounting(view, id, namesOf(group)).some((task) => task.standsFor || isRunningMigration(view, task))
+    tasksOnGroup(view, id, group).some((task) => task.standsFor || isRunningMigration(view, task))
   if (move.phase !== 'copying' && [nodeId, move.toNodeId].some(hasStep)) return REST
   // A reader on the target must stop first, because it would keep using the directory that the move replaces.
-  const onTarget = move.phase === 'installing' ? tasksMounting(view, move.toNodeId, namesOf(group)) : []
+  const onTarget = move.phase === 'installing' ? tasksOnGroup(view, move.toNodeId, group) : []
   if (onTarget.some((task) => isWanted(view, task))) return ask(askToFollow(view, group, onTarget, true, context.nowMs))
   if (move.phase !== 'copying' && !isDown(view.get('node', nodeId))) {
-    const tasks = tasksMounting(view, nodeId, namesOf(group)).filter(
+    const readers = readersAbove(view, group, move.toNodeId).map(({ task }) => task)
+    const tasks = [...tasksOnGroup(view, nodeId, group), ...readers].filter(
       (task) => !isLive(task) || !isOfGlobalService(view, task),
     )
     if (tasks.some((task) => isWanted(view, task)))
@@ -178,13 +180,17 @@ function reasonToAbandon(view: StoreView, group: VolumeGroup, move: VolumeMove):
   if (cause === 'failover' && isBack && group.every(({ presence }) => presence !== 'missing'))
     return 'the node with the volume has returned'
   if (cause === 'failover' && group.some((volume) => isContested(view, volume))) return 'other data may be newer'
-  const awaitsTurn = phase === 'stopping' && tasksMounting(view, group[0].nodeId, namesOf(group)).some(isWaitingToLeave)
+  const awaitsTurn = phase === 'stopping' && tasksOnGroup(view, group[0].nodeId, group).some(isWaitingToLeave)
   if (cause === 'drain' && (phase === 'copying' || awaitsTurn) && source?.spec.Availability !== 'drain')
     return 'its node is no longer drained'
-  if (phase !== 'installing') return moveObstacle(view, group, toNodeId)
+  // A user's move has a folder only if the user has named one.
+  if (phase !== 'installing') return moveObstacle(view, group, toNodeId, cause === 'user' ? 'by name' : undefined)
+  const newcomer = newcomerText(view, group)
+  if (newcomer) return newcomer
   // In the phase `installing`, the target may already have renamed its own volume of this name, so the usual checks no longer apply. The
   // target is refused only if a task writes to that name there, having been assigned just as the move began.
-  if (tasksMounting(view, toNodeId, namesOf(group), 'writing').length > 0) return targetObstacle(view, group, toNodeId)
+  if (tasksOnGroup(view, toNodeId, group, 'writing').length > 0)
+    return folderObstacle(view, group, toNodeId) || targetObstacle(view, group, toNodeId)
   // If the target has the only usable copy, wait for it even while it is down.
   const hasOnlyUsableCopy = isFromCopy(move) && target !== undefined && !newestUsableCopy(view, group)
   return isDown(target) && !hasOnlyUsableCopy ? nodeObstacle(target) : ''
@@ -196,8 +202,9 @@ function isWaitingToLeave(task: Task): boolean {
 
 function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext): VolumeStep {
   const { nowMs, random } = context
-  if (group[0].copyRequests.length > 0)
-    return write(failedCopy(view, group, group[0].copyRequests[0]!, sourceObstacle(view, group), nowMs))
+  const copied = copiedPart(group)
+  const [requested] = copied[0].copyRequests
+  if (requested !== undefined) return write(failedCopy(view, copied, requested, sourceObstacle(view, copied), nowMs))
   const takeover = takeoverOf(view, group, context)
   if (takeover.kind === 'never') return takeover.reason ? { kind: 'rest', untilMs: nowMs + ROOM_POLL_MS } : REST
   const { atMs, copy } = takeover
@@ -209,7 +216,10 @@ function whileLost(view: StoreView, group: VolumeGroup, context: KeeperContext):
 
 function whileDrained(view: StoreView, group: VolumeGroup, context: ReconcileContext): VolumeStep {
   const { nowMs, random } = context
-  if (group[0].copyRequests.length > 0) return whileAtHome(view, group, context)
+  if (copiedPart(group)[0].copyRequests.length > 0) return whileAtHome(view, group, context)
+  // Only the user moves a folder, and the command has yet to read why that has failed.
+  const shownUntilMs = foldersOf(group).length > 0 ? retryAtMs(group[0], 'move', RETRY_MS, nowMs) : 0
+  if (shownUntilMs > nowMs) return { kind: 'rest', untilMs: shownUntilMs }
   const obstacle = sourceObstacle(view, group)
   const next = obstacle ? undefined : drainMove(view, group)
   if (!next) {
@@ -240,7 +250,11 @@ function drainMove(view: StoreView, group: VolumeGroup): Gathering | undefined {
   return undefined
 }
 
-function whileAtHome(view: StoreView, group: VolumeGroup, { nowMs }: ReconcileContext): VolumeStep {
+function whileAtHome(view: StoreView, whole: VolumeGroup, { nowMs }: ReconcileContext): VolumeStep {
+  const group = copiedPart(whole)
+  // A folder keeps nothing of what a drain has said about it.
+  const cleared = group.length < whole.length ? showing(foldersOf(whole) as VolumeGroup, 'copy', '', nowMs) : undefined
+  if (cleared && view.get('node', whole[0].nodeId)?.spec.Availability !== 'drain') return cleared
   const [first] = group
   const { copies: wanted, everyMs, maxPauseMs } = settingsOf(view, group)
   const [requested] = group.flatMap(({ copyRequests }) => copyRequests)
@@ -313,10 +327,10 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
       volume.slots.length === 0 &&
       !volume.leftBy?.length &&
       !volume.passedOverFor &&
-      !isStoredFolder(view, volume))
+      !isBackedUpFolder(view, volume))
   const isClaimed =
     usersOf(view, volume).length > 0 || isImported(volume) || isRestoring(volume) || awaitsService(view, volume)
-  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed && serversOf(view, volume).length === 0)
+  if (hasNoData && copies.length + leftBehind.length === 0 && !isClaimed)
     return [removed(volume), ...uncovered(view, volume, random)]
   const isSame = copies.length === volume.copies.length && leftBehind.length === volume.leftBehind.length
   return isSame ? [] : [updated(volume, { copies, leftBehind })]
@@ -324,11 +338,13 @@ function withoutRemovedNodes(view: StoreView, volume: Volume, { random }: Reconc
 
 /**
  * Whether the volume has data that only removed services claim. Its record then stays even if its node was removed, because such a service
- * may be deployed again, and only its labels at that time say whether it needs the data.
+ * may be deployed again, and only its labels at that time say whether it needs the data. The same holds for any claim on a folder.
  */
-function awaitsService(view: StoreView, { slots, presence, storage, spec, hasDatabase = false }: Volume): boolean {
-  const hasData = isFolder(spec.Name) ? hasDatabase : presence === 'present' && storage !== 'shared'
-  return hasData && slots.length > 0 && !slots.some(({ service }) => view.byName('service', service))
+function awaitsService(view: StoreView, volume: Volume): boolean {
+  const { slots, presence, storage, spec } = volume
+  if (slots.length === 0) return false
+  if (isFolder(spec.Name)) return hadContents(volume)
+  return presence === 'present' && storage !== 'shared' && !slots.some(({ service }) => view.byName('service', service))
 }
 
 export function failedCopy(
@@ -383,7 +399,7 @@ function retryAtMs({ problem }: Volume, action: VolumeProblem['action'], delayMs
 }
 
 function isUnreported(group: VolumeGroup): boolean {
-  return group.some(({ presence }) => presence === 'expected')
+  return group.some(({ presence, spec }) => presence === 'expected' && !isFolder(spec.Name))
 }
 
 /** The volume waits until the orchestrator has stopped the tasks. */

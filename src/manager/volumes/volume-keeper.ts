@@ -18,6 +18,7 @@ import { hasEnded, isDown, isLive } from '../tasks/slots.ts'
 import { usesFolder } from '../tasks/stored-folders.ts'
 import { type JobContext, runJob, storeFailure } from './jobs.ts'
 import { waitsForVolume } from './moves/gathering.ts'
+import { copiedPart } from './moves/moving-folders.ts'
 import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
 import { relativesOf } from './records/lines.ts'
 import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './records/volume-users.ts'
@@ -140,11 +141,9 @@ export class VolumeKeeper implements Controller {
         old?.kind === 'task' && old.desiredState !== object.desiredState && object.desiredState === 'remove'
       const moveId = isStopped && object.leaving?.kind === 'volume' ? object.leaving.moveId : undefined
       if (moveId) yield* idsOf(view.list('volume').filter(({ move }) => move?.id === moveId))
-      // The restore of a folder also waits for the tasks that bind it under another path.
-      if (this.#hasRestores && (!next || hasEnded(object)))
-        yield* idsOf(
-          view.volumesOfNode(object.nodeId).filter(({ move, spec }) => move && usesFolder(object, spec.Name)),
-        )
+      // The move or restore of a folder also waits for the tasks that bind it under another path.
+      if (!next || hasEnded(object))
+        yield* idsOf(view.movingVolumes().filter(({ move, spec }) => move && usesFolder(object, spec.Name)))
       for (const { name, writes } of dataMounts(object)) {
         const namesakes = view.volumesNamed(name)
         if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))
@@ -184,7 +183,7 @@ export class VolumeKeeper implements Controller {
     this.#dequeue(id, running ? undefined : queueOf(step))
     if (step.kind === 'write') return { transactions: [step.transaction], requeueAtMs: context.nowMs }
     if (step.kind === 'rest') return { transactions: [], requeueAtMs: step.untilMs }
-    if (!running && this.#hasTurn(id, step)) this.#begin(group, step)
+    if (!running && this.#hasTurn(id, step)) this.#begin(step.kind === 'copy' ? copiedPart(group) : group, step)
     return NOTHING
   }
 
@@ -276,6 +275,6 @@ function isOvertaken(
 ): boolean {
   if (isDown(view.get('node', job.nodeId))) return true
   if (job.kind === 'restore') return !isCurrent({ view }, job) && stamp !== job.volumes[0].move?.id
-  if (job.kind === 'move') return move?.id !== job.move.id && stamp !== job.move.id
+  if (job.kind === 'move') return move?.id !== job.move.id && nodeId !== job.move.toNodeId
   return job.kind === 'copy' && (step.kind === 'move' || step.kind === 'restore' || isDown(view.get('node', nodeId)))
 }

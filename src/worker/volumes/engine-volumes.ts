@@ -40,7 +40,7 @@ export interface EngineVolumesOptions {
   readonly engine: EngineClient
   /** a directory for small files that have to be written even when the disk is full */
   readonly runDirectory: string
-  /** called when `removed` has a new description */
+  /** called when `removed` has a new description, and when a folder was replaced or renamed */
   readonly onRemoval?: () => void
   /** resumes paused containers if swarmd dies during a copy; undefined: they stay paused until swarmd starts again */
   readonly pauseGuard?: PauseGuard
@@ -199,7 +199,8 @@ export class EngineVolumes implements NodeVolumes {
     return this.#disk.withCopies(volume.id, async (copies) => {
       if (isFolder(volume.name)) {
         await this.#containers.requireUnwritten([volume.name])
-        return void (await (await this.#disk.open()).folders.install(volume.id, keepAs))
+        await (await this.#disk.open()).folders.install(volume.id, keepAs)
+        return void this.#options.onRemoval?.()
       }
       const lineage = lineageAfter(command, await copies.lineageOf(volume.id, generation), this.#now())
       const files = copies.filesOf(volume.id, generation)
@@ -221,6 +222,7 @@ export class EngineVolumes implements NodeVolumes {
       if (stamp !== '' && !(await folders.isInstalled(id))) return
       await this.#containers.requireUnwritten([name])
       await folders.setAside(name, keepAs)
+      this.#options.onRemoval?.()
     })
   }
 

@@ -247,9 +247,12 @@ export const volumeCommands: readonly Command[] = [
   {
     name: 'move',
     usage: '[OPTIONS] [NODE/]VOLUME NODE',
-    summary: 'Move a volume to another node, with the tasks that use it',
+    summary: 'Move a volume or a folder to another node, with the tasks that use it',
     examples: `  # Copy while the service runs, then stop it, copy the rest, and start it on n4
   ${PROGRAM} volume move shop_data n4
+
+  # The same for the folder of a bind mount, with its replica's volumes
+  ${PROGRAM} volume move n1//srv/wiki n4
 
   # The volume's node is lost: start from the copy on n2 without waiting
   ${PROGRAM} volume move --from-copy shop_data n2`,

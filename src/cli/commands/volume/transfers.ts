@@ -1,5 +1,6 @@
 // `swarmctl volume move` and `swarmctl volume copy` ask the managers to move or copy a volume, and show its progress.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
 import { sleep } from '../../../lib/time/clock.ts'
@@ -41,6 +42,8 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
   const query = { node: await reference(client, node), fromCopy: flags.on('from-copy') }
   const begun = await client.json<VolumeJson>('POST', `${volumePath(volume)}/move`, { query })
   if (begun.Move?.Warning) context.stderr.write(`WARNING: ${begun.Move.Warning}: see \`${PROGRAM} status\`\n`)
+  const along = alongText(begun)
+  if (along) context.stderr.write(along)
   let movedMs: number | undefined
   const ended = await follow(context, flags, begun, ({ Move, Problem, Starting, NodeID }) => {
     if (Move) return Problem ? undefined : Move.Wait ? `waiting: ${Move.Wait}` : PHASES[Move.Phase]
@@ -51,14 +54,36 @@ export async function move(context: Context, flags: Flags, [volume = '', node]: 
   if (!ended) return
   if (ended.NodeID !== (begun.Move ?? begun).NodeID) {
     throw new CliError(
-      `${ended.Problem?.Message ?? 'the move has ended early'}\nThe volume is still on node ${ended.Node}.`,
+      `${ended.Problem?.Message ?? 'the move has ended early'}\nThe ${isFolder(ended.Name) ? 'directory' : 'volume'} is still on node ${ended.Node}.`,
     )
   }
+  if (begun.Move?.Folders) return void context.stdout.write(context.pasteable(movedFoldersText(begun, begun.Move)))
   const hasData = begun.Move !== undefined && !flags.on('from-copy')
   const kept = hasData
     ? ` The data on node ${begun.Node} is kept under another name: see \`${PROGRAM} volume ls\`.`
     : ''
   context.stdout.write(context.pasteable(`${ended.Name} is on node ${ended.Node}.${kept}\n`))
+}
+
+/** Says at once what moves although the command has not named it, while the user can still stop the move. */
+function alongText({ Name, Move }: VolumeJson): string {
+  const { Folders = [], Volumes = [] } = Move ?? {}
+  const names = [...Folders.map((folder) => folder.Name), ...Volumes].filter((name) => name !== Name)
+  return names.length > 0 ? `Moving with ${Name}, because its services use them too: ${names.join(', ')}\n` : ''
+}
+
+function movedFoldersText(
+  { Node: from }: VolumeJson,
+  { Node, Folders = [], Volumes = [] }: NonNullable<VolumeJson['Move']>,
+): string {
+  const lines = Folders.flatMap(({ Name, KeptAs, ReplacedAs }) => [
+    `${Name} is on node ${Node}. Node ${from} keeps the old one as ${KeptAs}.`,
+    ...(ReplacedAs ? [`What node ${Node} had there is kept as ${ReplacedAs}.`] : []),
+  ])
+  const kept = `The data on node ${from} is kept under another name: see \`${PROGRAM} volume ls\`.`
+  if (Volumes.length > 0)
+    lines.push(`${Volumes.join(', ')} ${Volumes.length > 1 ? 'are' : 'is'} on node ${Node}. ${kept}`)
+  return `${lines.join('\n')}\n`
 }
 
 export async function copy(context: Context, flags: Flags, [volume = '', node]: readonly string[]): Promise<void> {

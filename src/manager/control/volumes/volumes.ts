@@ -1,5 +1,6 @@
 // Requests about volumes that need only the store: finding and showing volumes, and asking for moves and copies.
 
+import { isFolder, isStorableFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
@@ -11,12 +12,12 @@ import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
-import { serversNeeding } from '../../tasks/database-folder.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isRunning, isStarting, mayRun } from '../../tasks/slots.ts'
 import { constraintAdvice } from '../../volumes/advice/constraint-advice.ts'
 import { updated } from '../../volumes/claims/binding.ts'
 import { abandonMove, isFromCopy, isRetry, withMove } from '../../volumes/moves/moves.ts'
+import { copiedPart, foldersOf } from '../../volumes/moves/moving-folders.ts'
 import { movingGroup } from '../../volumes/moves/moving-group.ts'
 import {
   cutPeers,
@@ -24,11 +25,12 @@ import {
   receiverObstacle,
   siblingChecks,
   sourceObstacle,
+  staysWithFolder,
   targetObstacle,
   targetsOf,
   unpinnedWriterObstacle,
 } from '../../volumes/moves/targets.ts'
-import { lastUsedAt, nodeName, nodeReference, volumeReference } from '../../volumes/records/volume-texts.ts'
+import { lastUsedAt, nodeName, nodeReference, nounOf, volumeReference } from '../../volumes/records/volume-texts.ts'
 import {
   groupOf,
   isKept,
@@ -57,7 +59,10 @@ export function matchingVolumes(view: StoreView, input: string): readonly Volume
   const node = input.slice(0, slash)
   const isMeant = (nodeId: string): boolean =>
     nodeName(view, nodeId) === node || findOptional(view, 'node', node)?.id === nodeId
-  return view.volumesNamed(input.slice(slash + 1)).filter(({ nodeId }) => isMeant(nodeId))
+  const named = (name: string): readonly Volume[] => view.volumesNamed(name).filter(({ nodeId }) => isMeant(nodeId))
+  const name = input.slice(slash + 1)
+  // A shell completes a folder's name with a slash.
+  return named(name).length > 0 || !isFolder(name) ? named(name) : named(pathOfFolder(name))
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS */
@@ -77,20 +82,27 @@ export function findVolume(view: StoreView, input: string): Volume {
 function elsewhere(view: StoreView, input: string): string {
   const slash = input.indexOf('/')
   const others = slash > 0 ? view.volumesNamed(input.slice(slash + 1)) : []
-  if (others.length === 0) return ''
+  if (others.length === 0)
+    return slash > 0 && isFolder(input.slice(slash + 1)) ? unknownFolder(input.slice(slash + 1)) : ''
   const references = others.map((volume) => volumeReference(view, volume)).sort()
   return `; ${others.length > 1 ? 'the volumes of that name are' : 'the volume of that name is'} now ${someOf(references, NAMED_NODES)}`
 }
 
-function refused(action: string, [{ spec }]: VolumeGroup, reason: string): CodedError {
-  return new CodedError('CONFLICT', `cannot ${action} the volume ${spec.Name}: ${reason}`)
+function unknownFolder(path: string): string {
+  return !isStorableFolder(path)
+    ? '; that folder belongs to the system'
+    : '; the cluster knows only the folders that a service has bound for writing: see `swarmctl volume ls`'
+}
+
+export function refused(action: string, [volume]: VolumeGroup, reason: string): CodedError {
+  return new CodedError('CONFLICT', `cannot ${action} the ${nounOf(volume)} ${volume.spec.Name}: ${reason}`)
 }
 
 export function beingRestored({ spec }: Volume): string {
   return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${spec.Name}\``
 }
 
-function idleGroup(view: StoreView, id: string, action: string): VolumeGroup {
+export function idleGroup(view: StoreView, id: string, action: string): VolumeGroup {
   const group = groupOf(view, findVolume(view, id))
   const [{ move }] = group
   if (group.some(isRestoring)) throw refused(action, group, beingRestored(group[0]))
@@ -98,16 +110,20 @@ function idleGroup(view: StoreView, id: string, action: string): VolumeGroup {
   return group
 }
 
-/** Begins a move. Does nothing if the volume is on that node or on its way there. */
+/** Begins a move that has no folder (move-folder.ts). Does nothing if the volume is on that node or on its way there. */
 export async function moveVolume(context: ControlContext, id: string, node: string): Promise<void> {
   await proposeCurrent(context, (view) => {
-    const toNodeId = find(view, 'node', node).id
-    const { nodeId, move } = findVolume(view, id)
-    if ((move?.toNodeId ?? nodeId) === toNodeId) return undefined
+    const target = find(view, 'node', node)
+    const toNodeId = target.id
+    const named = findVolume(view, id)
+    if ((named.move?.toNodeId ?? named.nodeId) === toNodeId) return undefined
     const group = idleGroup(view, id, 'move')
     const { volumes } = movingGroup(view, group)
-    const obstacle = moveObstacle(view, volumes, toNodeId) || unpinnedWriterObstacle(view, volumes)
-    if (obstacle) throw refused('move', group, obstacle)
+    const obstacle =
+      staysWithFolder(view, volumes, target) ||
+      moveObstacle(view, volumes, toNodeId) ||
+      unpinnedWriterObstacle(view, volumes)
+    if (obstacle) throw refused('move', foldersOf(group).length > 0 ? [named] : group, obstacle)
     const begun = withMove(volumes, { id: context.random.id(), toNodeId, cause: 'user', phase: 'copying' })
     return [...begun, ...siblingChecks(view, volumes)]
   })
@@ -153,7 +169,9 @@ export async function stopMove(context: ControlContext, id: string): Promise<voi
  */
 export async function copyVolume(context: ControlContext, id: string, node: string): Promise<void> {
   await proposeCurrent(context, (view) => {
-    const group = idleGroup(view, id, 'copy')
+    const named = findVolume(view, id)
+    if (isFolder(named.spec.Name)) throw refused('copy', [named], 'a folder of a host has backups, but no copies')
+    const group = copiedPart(idleGroup(view, id, 'copy'))
     const [first] = group
     const holders = first.copies.map(({ nodeId }) => nodeId)
     const reachable = holders.filter((nodeId) => !receiverObstacle(view, nodeId))
@@ -231,6 +249,7 @@ export function volumeRenderer(
             Cause: move.cause,
             ...moveWarning(view, move.toNodeId),
             ...moveWait(view, volume),
+            ...movedFolders(view, volume),
           },
         }),
       ...(Transfer && { Transfer }),
@@ -302,6 +321,16 @@ function moveWait(view: StoreView, { nodeId, move }: Volume): { readonly Wait?: 
   return text ? { Wait: `${task.serviceName}.${task.slot} ${text.state}. ${text.advice}` } : {}
 }
 
+function movedFolders(view: StoreView, volume: Volume): Pick<NonNullable<VolumeJson['Move']>, 'Folders' | 'Volumes'> {
+  const group = groupOf(view, volume)
+  const Folders = group.flatMap(({ spec, move, movedFolder }) => {
+    if (!movedFolder || movedFolder.moveId !== move?.id) return []
+    const { keptAs, replacedAs, replacesFiles } = movedFolder
+    return { Name: spec.Name, KeptAs: keptAs, ...(replacesFiles && { ReplacedAs: replacedAs }) }
+  })
+  return Folders.length > 0 ? { Folders, Volumes: namesOf(group).filter((name) => !isFolder(name)) } : {}
+}
+
 function moveWarning(view: StoreView, toNodeId: string): { readonly Warning?: string } {
   const peers = cutPeers(view, toNodeId)
   if (peers.length === 0) return {}
@@ -325,6 +354,6 @@ export function stateOf(view: StoreView, volume: Volume, isMounted: boolean): Vo
   if (isDown(view.get('node', volume.nodeId))) return 'unreachable'
   if (isMounted) return 'in use'
   if (volume.rivals) return 'diverged'
-  if (usersOf(view, volume).length > 0 || serversNeeding(view, volume).length > 0) return 'idle'
+  if (usersOf(view, volume).length > 0) return 'idle'
   return isKept(volume) ? 'kept' : 'unused'
 }

@@ -1,6 +1,7 @@
 // The transactions of a move. The source node keeps the valid volume until the last transaction, so after an abort the tasks run there
 // again.
 
+import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { keptName } from '../../../api/volumes/commands.ts'
 import type { Lineage } from '../../../api/volumes/lineage.ts'
@@ -8,14 +9,14 @@ import type { VolumeMove, VolumeProblem } from '../../../api/volumes/record.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import { movingVolume } from '../../orchestrator/reasons.ts'
-import type { StoreView, Transaction } from '../../store/types.ts'
+import type { Change, StoreView, Transaction } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
 import { askToLeave } from '../../tasks/leaving.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../claims/binding.ts'
 import { withEarlierBackup } from '../records/earlier-backup.ts'
 import { withLostBranch } from '../records/late-writes.ts'
-import { nodeName } from '../records/volume-texts.ts'
+import { nodeName, nounOf } from '../records/volume-texts.ts'
 import { lineageOf, type VolumeGroup } from '../records/volume-users.ts'
 import { NOT_REPLACED, uncovered } from '../survey/found-data.ts'
 
@@ -50,7 +51,7 @@ export function askToFollow(
   nowMs: number,
 ): Transaction {
   const { spec, move } = volume
-  const detail = `the volume ${spec.Name} ${move?.cause === 'restore' ? 'is restored' : move ? 'moves' : 'is on another node'}`
+  const detail = `the ${nounOf(volume)} ${spec.Name} ${move?.cause === 'restore' ? 'is restored' : move ? 'moves' : 'is on another node'}`
   const reason = { kind: 'volume', detail, ...(move && { moveId: move.id }), ...(isUrgent && { isUrgent }) } as const
   // If two moves affect a task's volumes, the task follows the first.
   const isAsked = ({ leaving }: Task): boolean =>
@@ -81,6 +82,7 @@ export function completeMove(
   return group.flatMap((volume) => {
     const { nodeId, stamp, spec, backup } = volume
     const replaced = view.volumeAt(move.toNodeId, spec.Name)
+    if (isFolder(spec.Name)) return [...(replaced ? [removed(replaced)] : []), folderOnTarget(volume, move, replaced)]
     const keepAs = keptName(spec.Name, isFromCopy(move) ? 'lost' : 'moved', at)
     const lostAt = view.get('node', nodeId)?.downSince || at
     const takenAt = move.copy?.takenAt ?? at
@@ -104,6 +106,18 @@ export function completeMove(
   })
 }
 
+/** A folder has no stamp, lineage or copies. What its old node must rename is the outermost folder. */
+function folderOnTarget(folder: Volume, move: VolumeMove, replaced: Volume | undefined): Change {
+  const { nodeId, movedFolder, leftBehind } = folder
+  const left = movedFolder?.moveId === move.id ? [{ nodeId, stamp: '', keepAs: movedFolder.keptAs }] : []
+  return updated(folder, {
+    nodeId: move.toNodeId,
+    leftBehind: [...leftBehind, ...left, ...(replaced?.leftBehind ?? [])],
+    move: undefined,
+    problem: undefined,
+  })
+}
+
 /**
  * Aborts a move.
  * @param reason why the move has failed; undefined if the abort is not a failure
@@ -123,9 +137,11 @@ export function abandonMove(
   const problem: VolumeProblem | undefined =
     reason === undefined ? undefined : { action: 'move', nodeId, at, message, ...cause }
   return group.map((volume) => {
-    if (phase !== 'installing') return updated(volume, { move: undefined, problem })
+    const isInner = isFolder(volume.spec.Name) && volume.movedFolder?.moveId !== move.id
+    if (phase !== 'installing' || isInner) return updated(volume, { move: undefined, problem })
     // The target may have turned the copy into a volume already.
-    const leftBehind = [...volume.leftBehind, { nodeId, stamp, keepAs: keptName(volume.spec.Name, 'unused', at) }]
+    const name = isFolder(volume.spec.Name) ? pathOfFolder(volume.spec.Name) : volume.spec.Name
+    const leftBehind = [...volume.leftBehind, { nodeId, stamp, keepAs: keptName(name, 'unused', at) }]
     const copies = volume.copies.filter(({ generation }) => generation !== move.copy?.generation)
     return updated(volume, { move: undefined, problem, leftBehind, copies })
   })

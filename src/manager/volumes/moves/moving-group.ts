@@ -2,6 +2,7 @@
 // take no claims, but need their volumes on one node too, so a move takes those along. Copies are not affected: they keep their own
 // schedules.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
@@ -23,8 +24,9 @@ export interface MovingGroup {
 export function movingGroup(view: StoreView, group: VolumeGroup): MovingGroup {
   const volumes = new Set(group)
   const tasks = new Map<string, Task>()
-  const isHere = ({ nodeId, move, presence }: Volume): boolean =>
-    nodeId === group[0].nodeId && !move && presence === 'present'
+  // Nodes list no folders, so the record of one stays `expected`.
+  const isHere = ({ nodeId, move, presence, spec }: Volume): boolean =>
+    nodeId === group[0].nodeId && !move && (presence === 'present' || isFolder(spec.Name))
   const add = (task: Task): void => {
     const needed = neededVolumes(view, task).flat()
     // A companion whose data is elsewhere has no need to follow.

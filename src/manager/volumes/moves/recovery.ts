@@ -27,6 +27,7 @@ import {
   type VolumeGroup,
   wholeCopies,
 } from '../records/volume-users.ts'
+import { foldersOf } from './moving-folders.ts'
 import { targetObstacle } from './targets.ts'
 
 export interface KeeperContext extends ReconcileContext {
@@ -54,6 +55,8 @@ export function takeoverOf(
   const [{ nodeId, awaits }] = group
   const { copies, waitMs, maxAgeMs } = settingsOf(view, group)
   if (copies === 0 || waitMs === Infinity || awaits || !group.some((volume) => isWanted(view, volume))) return never('')
+  const [folder] = foldersOf(group)
+  if (folder) return never(`its replica also needs the directory ${folder.spec.Name}, which has no copies`)
   if (!isRemoved && isRefused(view.get('node', nodeId))) return never('its refused node may still write to it')
   if (group.some((volume) => isContested(view, volume))) return never('other data may be newer')
   const inDoubt = [...awaitedNodes(view).map(({ id }) => id), ...group.flatMap((volume) => nodesInDoubt(view, volume))]

@@ -13,7 +13,7 @@ import { filtersFor, refusalOf, usesWireguard, withHome } from '../../placement/
 import { asAssigned, rankNodes } from '../../scheduler/rank-nodes.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
-import { databaseFolder, mayStartOn } from '../../tasks/database-folder.ts'
+import { folderTies, hadContents, hasFolder } from '../../tasks/folder-ties.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { isDown, isLive, newest } from '../../tasks/slots.ts'
 import { withFolders } from '../../tasks/stored-folders.ts'
@@ -31,7 +31,10 @@ import {
   tasksMounting,
   usersOf,
   type VolumeGroup,
+  type VolumeUser,
 } from '../records/volume-users.ts'
+import { folderObstacle, namedOnlyText } from './folder-obstacles.ts'
+import { foldersOf, isReplica, outermostFolders, readersAbove, tasksOnGroup } from './moving-folders.ts'
 
 /** The size of a group of volumes is limited, because one transaction must change all its records. */
 const MAX_GROUP_SIZE = 32
@@ -63,16 +66,22 @@ export function cutPeers(view: StoreView, nodeId: string): readonly string[] {
   return [...ids].flatMap((id) => (view.get('node', id)?.status.state === 'ready' ? nodeName(view, id) : [])).sort()
 }
 
-/** Why the volumes cannot be copied from their node; empty if they can. A backup can also read the folder of a bind mount. */
-export function sourceObstacle(view: StoreView, group: VolumeGroup, purpose: 'copy' | 'backup' = 'copy'): string {
+/** Why the volumes cannot be copied from their node; empty if they can. Only a backup and a move that names a folder read folders. */
+export function sourceObstacle(
+  view: StoreView,
+  group: VolumeGroup,
+  purpose: 'copy' | 'backup' | 'by name' = 'copy',
+): string {
   const [{ nodeId }] = group
   const obstacle = nodeObstacle(view.get('node', nodeId))
   if (obstacle) return `node ${nodeName(view, nodeId)} cannot send it: ${obstacle}`
   if (group.length > MAX_GROUP_SIZE)
     return `its tasks use ${group.length} volumes together, and the limit is ${MAX_GROUP_SIZE}`
-  for (const { spec, storage, presence, restore } of group) {
+  for (const volume of group) {
+    const { spec, storage, presence, restore } = volume
     if (restore) return `${spec.Name} is being restored`
-    if (storage !== 'plain' && !(purpose === 'backup' && isFolder(spec.Name)))
+    if (isFolder(spec.Name) && purpose === 'copy') return namedOnlyText(view, volume)
+    if (storage !== 'plain' && !isFolder(spec.Name))
       return `${spec.Name} is not a volume of the driver local without options`
     if (presence === 'missing') return `${spec.Name} is missing on its node`
   }
@@ -100,6 +109,7 @@ function targetRefusal(
   group: VolumeGroup,
   nodeId: string,
   hasData: boolean,
+  movesFolders = false,
 ): TargetRefusal | undefined {
   const node = view.get('node', nodeId)
   if (nodeId === group[0].nodeId) return { reason: 'it has the volume already' }
@@ -114,10 +124,12 @@ function targetRefusal(
       .some((other) => other.id !== id && !isGone(other) && closedNodes(other).includes(nodeId))
     if (isClosed || leftBehind.some((left) => left.nodeId === nodeId))
       return { reason: `its volume ${spec.Name} is being replaced or renamed` }
+    if (movesFolders && isFolder(spec.Name)) continue
     if (isTaken(view, volume, nodeId) || tasksMounting(view, nodeId, [spec.Name], 'writing').length > 0)
       return { reason: `other tasks have their own volume ${spec.Name} there` }
   }
-  return tasksRefusal(view, group, node, hasData)
+  if (!movesFolders) return tasksRefusal(view, group, node, hasData)
+  return tasksRefusal(view, group, withFolders(node, group, true), hasData, followers(view, group, nodeId))
 }
 
 /** Why the tasks that use the volumes cannot all run on the node, once it has the data; empty if they can. */
@@ -130,11 +142,12 @@ function tasksRefusal(
   volumes: readonly Volume[],
   node: Node,
   hasData: boolean,
+  tasks = futureTasks(view, volumes),
 ): TargetRefusal | undefined {
   const nodeId = node.id
   const info = nodeInfoOf({ ...withFolders(node, volumes), status: { ...node.status, state: 'ready' } }, view)
   for (const task of arrivingTasks(view, volumes, nodeId)) info.put(asAssigned(task, nodeId))
-  for (const task of futureTasks(view, volumes)) {
+  for (const task of tasks) {
     const filters = filtersFor(task, (id) => usesWireguard(view, id))
     const refusal = refusalOf(
       withHome(filters, () => hasData),
@@ -166,8 +179,12 @@ function isTaken(view: StoreView, volume: Volume, nodeId: string): boolean {
  * The tasks that the target node would have to run: one for each live slot that uses the volumes. A service without a live slot gets a
  * made-up task, so that its constraints are checked too.
  */
-function futureTasks(view: StoreView, volumes: readonly Volume[]): readonly Task[] {
-  const users = volumes.flatMap((volume) => usersOf(view, volume))
+function futureTasks(
+  view: StoreView,
+  volumes: readonly Volume[],
+  others: readonly Pick<VolumeUser, 'service' | 'slot'>[] = [],
+): readonly Task[] {
+  const users = [...volumes.flatMap((volume) => usersOf(view, volume)), ...others]
   return [...new Set(users.map(({ service }) => service))].flatMap((service) => {
     const slots = new Set(users.filter((user) => user.service === service).map(({ slot }) => slot))
     const live = [...slots].flatMap((slot) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)) ?? [])
@@ -182,6 +199,19 @@ function futureTasks(view: StoreView, volumes: readonly Volume[]): readonly Task
     }
     return newTask(service, undefined, request, 0)
   })
+}
+
+/** As `futureTasks`, with the replicas that share a moving folder although it does not tie them. */
+function followers(view: StoreView, group: VolumeGroup, toNodeId: string): readonly Task[] {
+  const folders = foldersOf(group) as VolumeGroup
+  const tasks = [
+    ...tasksOnGroup(view, group[0].nodeId, folders),
+    ...readersAbove(view, group, toNodeId).map(({ task }) => task),
+  ]
+  const slots = tasks
+    .filter((task) => isLive(task) && isReplica(view, task))
+    .map(({ serviceId, slot }) => ({ service: view.get('service', serviceId)!, slot }))
+  return futureTasks(view, group, slots)
 }
 
 /**
@@ -219,17 +249,29 @@ export function hasTarget(view: StoreView, group: VolumeGroup): boolean {
 
 /** Why a drain does not move the volumes to the node; undefined if it may. */
 export function moveRefusal(view: StoreView, group: VolumeGroup, node: Node): TargetRefusal | undefined {
-  return targetRefusal(view, group, node.id, false) ?? serverRefusal(view, group, node)
+  return targetRefusal(view, group, node.id, false) ?? folderRefusal(view, group, node)
 }
 
-/** A database server could run on no node if its volumes moved away from the folder with its data. */
-function serverRefusal(view: StoreView, group: VolumeGroup, node: Node): TargetRefusal | undefined {
-  for (const task of futureTasks(view, group)) {
-    const folder = databaseFolder(view, task)
-    if (folder && !mayStartOn(view, folder, node))
-      return { reason: `the database ${task.serviceName} does not start there without its directory ${folder.path}` }
-  }
-  return undefined
+function folderRefusal(view: StoreView, group: VolumeGroup, node: Node): TargetRefusal | undefined {
+  const [lacked] = lackedFolders(view, group, node)
+  return (
+    lacked && {
+      reason: `${lacked.task.serviceName} does not start there without its directory ${lacked.record.spec.Name}`,
+    }
+  )
+}
+
+/** A replica could run on no node if its volumes moved away from the folder with its data. */
+function lackedFolders(
+  view: StoreView,
+  group: VolumeGroup,
+  node: Node,
+): readonly { readonly task: Task; readonly record: Volume }[] {
+  return futureTasks(view, group).flatMap((task) =>
+    folderTies(view, task).flatMap((tie) =>
+      hadContents(tie.record) && !hasFolder(view, task, tie, node) ? { task, record: tie.record } : [],
+    ),
+  )
 }
 
 /** The tasks that other volumes are about to bring to a node, each with that node. */
@@ -264,25 +306,47 @@ export function siblingChecks(view: StoreView, group: VolumeGroup): Transaction 
     .map(unchanged)
 }
 
-/** Why the volumes cannot move to the node with their tasks; empty if they can. */
-export function moveObstacle(view: StoreView, group: VolumeGroup, toNodeId: string): string {
-  const writers = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing')
+/**
+ * Why the volumes cannot move to the node with their tasks; empty if they can.
+ * @param how `by name` if the user has named a folder. Otherwise a group with a folder never moves.
+ */
+export function moveObstacle(view: StoreView, group: VolumeGroup, toNodeId: string, how?: 'by name'): string {
+  const writers = tasksOnGroup(view, group[0].nodeId, group, 'writing')
   const global = writers.find((task) => isLive(task) && isOfGlobalService(view, task))
   if (global && view.get('node', global.nodeId)?.spec.Availability !== 'drain')
     return `the global service ${global.serviceName} writes to it`
-  const obstacle = targetObstacle(view, group, toNodeId)
-  return sourceObstacle(view, group) || (obstacle && `node ${nodeName(view, toNodeId)} cannot take it: ${obstacle}`)
+  const movesFolders = how !== undefined && foldersOf(group).length > 0
+  const obstacle = refusalText(targetRefusal(view, group, toNodeId, false, movesFolders))
+  return (
+    sourceObstacle(view, group, how) ||
+    folderObstacle(view, group, toNodeId) ||
+    (obstacle && `node ${nodeName(view, toNodeId)} cannot take it: ${obstacle}`)
+  )
 }
 
 /** Why the volumes must not move although they could: a service that writes to them is not tied to them. Empty if there is none. */
 export function unpinnedWriterObstacle(view: StoreView, group: VolumeGroup): string {
   const loose = tasksMounting(view, group[0].nodeId, namesOf(group), 'writing').find((task) =>
-    dataMounts(task).some((mount) =>
-      group.some((volume) => volume.spec.Name === mount.name && !stays(view, task.serviceId, mount, volume)),
+    dataMounts(task).some(
+      (mount) =>
+        !isFolder(mount.name) &&
+        group.some((volume) => volume.spec.Name === mount.name && !stays(view, task.serviceId, mount, volume)),
     ),
   )
   return loose
     ? `the service ${loose.serviceName} would not follow it: give the service the label ${VOLUMES_LABEL}=stay`
+    : ''
+}
+
+/**
+ * Why the move of a volume must leave it with a folder: its replica has data in both. Empty if there is no such folder. The command in the
+ * text moves them together.
+ */
+export function staysWithFolder(view: StoreView, group: VolumeGroup, node: Node): string {
+  const tied = lackedFolders(view, group, node).map(({ record }) => record)
+  const [folder] = outermostFolders([...group, ...tied])
+  return folder
+    ? `it stays with the other data of its replica. ${namedOnlyText(view, folder, node.id)}${folder.nodeId === group[0].nodeId ? ', which moves both' : ''}`
     : ''
 }
 

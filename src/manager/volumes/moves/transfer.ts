@@ -1,8 +1,10 @@
 // Copies a group of volumes to another node. The bytes travel on a link between the two nodes, or else the leader relays them.
 
 import type { Tunnel } from '../../../api/messages/tunnel.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { Progress, SourceVolume } from '../../../api/volumes/commands.ts'
+import { arrivalId } from '../../../api/volumes/folder-moves.ts'
 import type { TransferJson } from '../../../api/volumes/json.ts'
 import { isReverted, type Lineage, MAX_HOLDERS, parseLineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
@@ -11,6 +13,7 @@ import { type Clock, formatTime } from '../../../lib/time/clock.ts'
 import type { Links, Way } from '../../links/links.ts'
 import type { NodeCommands, OpenCommand } from '../../links/node-commands.ts'
 import { lineageOf, type VolumeGroup } from '../records/volume-users.ts'
+import type { CheckedFolder } from './folder-checks.ts'
 
 /** If a pass over the running volumes takes this long, much may have changed meanwhile, so another pass follows before the tasks pause. */
 const LONG_PASS_MS = 5_000
@@ -20,6 +23,8 @@ export interface TransferOptions {
   readonly group: VolumeGroup
   readonly toNodeId: string
   readonly history: string
+  /** what the nodes have just said about the group's folders */
+  readonly folders?: readonly CheckedFolder[]
   readonly commands: NodeCommands
   readonly links: Links
   readonly onProgress: (transfer: TransferJson) => void
@@ -96,7 +101,7 @@ export class Transfer {
         },
       ),
     )
-    for (const { id } of group)
+    for (const { id } of group.map(sourceOf))
       if ((await commands.call(toNodeId, { kind: 'seal', id, generation }, signal)) === true) this.hasKept = true
     return { nodeId: toNodeId, generation, takenAt, pauseMs }
   }
@@ -111,10 +116,12 @@ export class Transfer {
     const keep =
       volume.copies.find((copy) => copy.nodeId === toNodeId && !copy.storedAs)?.generation ?? volume.meta.version
     const pauses = !isLive && volume.move === undefined
+    const found = this.#options.folders?.find(({ record }) => record.id === volume.id)?.source
+    const folder = found && { folder: { isFile: found.kind === 'file', parents: found.parents } }
     return links.during([volume.nodeId, toNodeId], signal, (way, linked) =>
       commands.during(
         toNodeId,
-        { kind: 'receive', volume: sourceOf(volume), keep, isLive, pauses, ...linkOf(way) },
+        { kind: 'receive', volume: sourceOf(volume), keep, isLive, pauses, ...folder, ...linkOf(way) },
         linked,
         async (command) => {
           const { sinceMs, copied } = await command.expect('ready')
@@ -181,6 +188,6 @@ function reachedBy(volume: Volume, copied: unknown): Pick<SourceVolume, 'reached
   return { reached: { branch, state, past } }
 }
 
-function sourceOf({ id, spec, stamp }: Volume): SourceVolume {
-  return { id, name: spec.Name, stamp }
+function sourceOf({ id, spec, stamp, move }: Volume): SourceVolume {
+  return { id: move && isFolder(spec.Name) ? arrivalId(spec.Name, move.id) : id, name: spec.Name, stamp }
 }

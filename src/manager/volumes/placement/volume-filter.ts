@@ -37,6 +37,7 @@ import {
 } from '../records/volume-users.ts'
 import { isRestoring, type Restoring } from '../restores/restores.ts'
 import { excludedData } from './excluded-data.ts'
+import { foldersInMotion, followedFolder } from './moved-folders.ts'
 
 interface Tie {
   readonly volume: Volume
@@ -53,8 +54,10 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const folders = restoredFolders(view, task)
   const excluded = excludedData(view, given)
   const own = task.nodeId ? [] : folderTies(view, task)
-  if (mounts.length + folders.length + own.length === 0 && !excluded) return undefined
-  const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...folders.flatMap(closedNodes)])
+  const replaced = [...folders, ...foldersInMotion(view, task)]
+  const followed = followedFolder(view, task)
+  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed) return undefined
+  const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...replaced.flatMap(closedNodes)])
   const ties: Tie[] = []
   let preferredNodeId: string | undefined
   let waitText = excluded?.text
@@ -78,6 +81,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
     // Equal contents on another node may be about to change.
     preferredNodeId ??= tie.record.nodeId
   }
+  if (followed && ties.length === 0) ties.push({ volume: followed, nodeIds: usableNodes(view, [followed]) })
   const awaited =
     ties.length === 0 ? (awaitedRestore(view, task, mounts) ?? awaitedFolder(view, task, folders)) : undefined
   if (awaited) waitText ??= restoreWaitText(view, awaited)

@@ -1,5 +1,6 @@
 // `/swarmd/volumes`: the volumes of all nodes. `{id}` is an id, a name, or `node/name`. docker-volume-routes.ts has Docker's `/volumes`.
 
+import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import type { LeftDataJson } from '../../../../api/projects/left-data.ts'
 import { flag, labels, list as listOf, object, taskCount, text } from '../../../../api/validation/decode.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
@@ -9,6 +10,7 @@ import { beginsWithOne, equalsOne, hasLabels, parseFilters } from '../../../../m
 import { dismissNotices } from '../../../../manager/control/volumes/dismiss-notices.ts'
 import { noteLeftData } from '../../../../manager/control/volumes/left-data.ts'
 import { removeVolumeOrFolder } from '../../../../manager/control/volumes/missing-disk.ts'
+import { moveFolder } from '../../../../manager/control/volumes/move-folder.ts'
 import { checkVolumes } from '../../../../manager/control/volumes/volume-check.ts'
 import { useVolume } from '../../../../manager/control/volumes/volume-choice.ts'
 import { claimVolume } from '../../../../manager/control/volumes/volume-claims.ts'
@@ -99,7 +101,8 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
       '/swarmd/volumes/{id}/move',
       {
         action: 'administer',
-        purpose: 'Begins to move a volume to `node`. With `fromCopy=1`, the copy on that node replaces the volume.',
+        purpose:
+          'Begins to move a volume or a folder to `node`. With `fromCopy=1`, the copy on that node replaces the volume.',
         answer: 'VolumeJson',
       },
       move,
@@ -274,7 +277,8 @@ async function list(call: Call, context: MaintenanceContext): Promise<void> {
 async function move(call: Call, context: MaintenanceContext): Promise<void> {
   const node = parameter(call, 'node')
   if (node === '') throw refusal('the parameter node is necessary')
-  const { id } = findVolume(context.view, call.id)
-  await (flagParameter(call, 'fromCopy') ? recoverVolume : moveVolume)(context, id, node)
+  const { id, spec } = findVolume(context.view, call.id)
+  const begin = flagParameter(call, 'fromCopy') ? recoverVolume : isFolder(spec.Name) ? moveFolder : moveVolume
+  await begin(context, id, node)
   show(call, context, id)
 }
