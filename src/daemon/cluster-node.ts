@@ -191,6 +191,7 @@ export class ClusterNode {
       volumes: this.volumes.forRepository,
       saveImage: (name) => saveWholeImage(new Engine(engineAddress, clock), name),
       runDirectory: join(options.execRoot, 'backups'),
+      stateDirectory: directory,
       clock,
       random,
       log,

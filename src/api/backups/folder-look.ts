@@ -4,15 +4,14 @@
 export const MAX_DEFAULT_BYTES = 50 * 1024 ** 3
 
 export type FolderLook =
-  /** The node stops counting above the limit that it was given. */
   | { readonly kind: 'data'; readonly sizeBytes: number }
   /** The folder has no entries, or does not exist. */
   | { readonly kind: 'empty' }
-  /** The time was over when the node had counted this much. */
+  /** The node has stopped at this size, because the time was over, or the size was above its limit. */
   | { readonly kind: 'unfinished'; readonly sizeBytes: number }
   /** `unstorable`: no backup may include it. `failed`: the node could not read it. */
   | { readonly kind: 'unstorable' | 'failed'; readonly reason: string }
 
 export function isTooLarge(look: FolderLook | undefined): boolean {
-  return look?.kind === 'data' && look.sizeBytes > MAX_DEFAULT_BYTES
+  return (look?.kind === 'data' || look?.kind === 'unfinished') && look.sizeBytes > MAX_DEFAULT_BYTES
 }

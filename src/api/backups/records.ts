@@ -1,6 +1,7 @@
 // What the store keeps about backups to a repository: how to reach it, and the last results. The repository itself is the truth about
 // which snapshots exist. All times are RFC 3339, from the leader's clock.
 
+import type { FolderLook } from './folder-look.ts'
 import type { Recovery, StoredImage } from './recovery.ts'
 import type { KnownRepository } from './repository-access.ts'
 import type { StateKeys } from './state-keys.ts'
@@ -165,6 +166,8 @@ export interface VolumeBackup {
   readonly matching?: StoredVolume | undefined
   /** Set instead of `stored` if the repository no longer has that snapshot. */
   readonly isLost?: true | undefined
+  /** Only for a folder that no label includes: what its node has last found there. `runId` is empty after `backup init`. */
+  readonly look?: (FolderLook & { readonly runId: string }) | undefined
   /** Set if the last attempt has failed. */
   readonly failure?: { readonly runId: string; readonly message: string; readonly at: string } | undefined
 }

@@ -13,9 +13,9 @@ export interface RestoreRequest {
   readonly To?: string
   /** For admins: the id of the other cluster whose snapshots are taken. */
   readonly Cluster?: string
-  /** Restores only the named volumes, not those that were backed up at the same moment. */
+  /** Restores only the named volumes: not those that were backed up at the same moment, and none of `RestoreJson.Folders`. */
   readonly Only?: boolean
-  /** The ids of the snapshots that the user has agreed to. The request is refused if it would take any other. */
+  /** The ids of the snapshots that the user has agreed to. The request is refused if it would take any other. Required if the plan has `Folders`. */
   readonly Agreed?: readonly string[]
   /** Restores volumes again that were just restored from the same snapshots. */
   readonly Force?: boolean
@@ -30,6 +30,8 @@ export interface RestoreJson {
   readonly Volumes: readonly RestoredVolumeJson[]
   /** the names of those `Volumes` that the request has not named */
   readonly Unnamed: readonly string[]
+  /** those of `Unnamed` that are folders or files of a node, and that no label has included in the backups; absent if there are none */
+  readonly Folders?: readonly string[]
   /** what the user may not expect, such as a volume that is left as it is */
   readonly Notes: readonly string[]
 }

@@ -25,6 +25,8 @@ export interface VolumeIdentity {
   /** the host name of the volume's node */
   readonly node: string
   readonly labels: Labels
+  /** Set for a folder or file that no label has included. Only an admin may restore it. */
+  readonly isByDefault?: true | undefined
 }
 
 export interface VolumeSubject extends VolumeIdentity {
@@ -35,6 +37,10 @@ export interface VolumeSubject extends VolumeIdentity {
   readonly fullBytes?: number | undefined
   /** whether the volume has no file, apart from folders */
   readonly isEmpty: boolean
+  /** Set if the source of a bind mount is a single file. The snapshot has it in VOLUME_FOLDER, under its own name. */
+  readonly isFile?: true | undefined
+  /** Set if the path of a folder or file has led through a symbolic link, so that the snapshot of a parent may lack its data. */
+  readonly isLinked?: true | undefined
   /** A marked snapshot is restored only by its id, and never counts as the volume's last one. */
   readonly mark?: SnapshotMark | undefined
 }
@@ -71,8 +77,11 @@ export type Snapshot<Subject extends SnapshotSubject = SnapshotSubject> = Snapsh
 /** The first tag of every snapshot. Its number is the format of the tags, and of the files in the snapshot. */
 export const FORMAT_TAG = 'swarmctl=1'
 export const SNAPSHOT_ID = /^[0-9a-f]{64}$/
-/** The kind in the tags of a marked snapshot. 0.4.0 skips snapshots of an unknown kind, but would not notice an extra tag. */
-const MARKED_KIND = 'marked-volume'
+/**
+ * The kinds in the tags of a VolumeSubject. Older versions skip a snapshot of an unknown kind, but would not notice an extra tag. 0.9.0
+ * would restore a `file` as a folder, and give a deployer a `folder`, which is one that no label has included.
+ */
+const VOLUME_KIND = /^(marked-)?(volume|folder|file)$/
 /**
  * The timestamp of a *draft*: a volume snapshot that has its final tags, but is not yet verified as consistent. The timestamp marks it
  * because restic 0.17 and later need an exclusive lock to change tags, but not to change a time. A draft counts as inconsistent, and has
@@ -92,7 +101,7 @@ const OPTIONAL_COUNT = /^\d{0,15}$/
 
 export function tagsOf(origin: SnapshotOrigin, subject: SnapshotSubject): readonly string[] {
   const { clusterId, writer, runId, number } = origin
-  const kind = subject.kind === 'volume' && subject.mark ? MARKED_KIND : subject.kind
+  const kind = subject.kind === 'volume' ? kindOf(subject) : subject.kind
   const fields = [...Object.entries({ kind, cluster: clusterId, writer, run: runId, number }), ...fieldsOf(subject)]
   const labels = Object.entries(subject.kind === 'volume' ? subject.labels : {})
   return [
@@ -106,13 +115,18 @@ export function draftTag(timeMs: number): string {
   return `time=${timeMs}`
 }
 
+function kindOf({ mark, isFile, isByDefault }: VolumeSubject): string {
+  return `${mark ? 'marked-' : ''}${isFile ? 'file' : isByDefault ? 'folder' : 'volume'}`
+}
+
 function fieldsOf(subject: SnapshotSubject): readonly (readonly [string, string | number])[] {
   switch (subject.kind) {
     case 'volume': {
       const { name, line, stack, service, slot, node, sizeBytes, isEmpty } = subject
       const own = { name, line, stack, service, slot: slot || '', node, size: sizeBytes, empty: isEmpty ? 'true' : '' }
       const { diskBytes = '', fullBytes = '', mark = '' } = subject
-      return Object.entries({ ...own, disk: diskBytes, full: fullBytes, mark })
+      const flags = { default: subject.isByDefault ? 'true' : '', linked: subject.isLinked ? 'true' : '' }
+      return Object.entries({ ...own, disk: diskBytes, full: fullBytes, mark, ...flags })
     }
     case 'state':
       return [
@@ -171,12 +185,16 @@ function subjectOf(fields: Fields, tags: readonly string[]): SnapshotSubject | u
   }
   if (kind === 'image')
     return { kind, name: fields.one('name', IMAGE_NAME), imageId: fields.one('image', /^(sha256:)?[\w-]{1,128}$/) }
-  if (kind !== 'volume' && kind !== MARKED_KIND) return undefined
+  const [, marked, form] = VOLUME_KIND.exec(kind) ?? []
+  if (!form) return undefined
   const [disk, full] = [fields.one('disk', OPTIONAL_COUNT), fields.one('full', OPTIONAL_COUNT)]
   return {
     kind: 'volume',
     ...(disk && full && { diskBytes: Number(disk), fullBytes: Number(full) }),
-    ...(kind === MARKED_KIND && { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark }),
+    ...(form === 'file' && { isFile: true }),
+    ...(fields.one('default', /^(true)?$/) && { isByDefault: true }),
+    ...(fields.one('linked', /^(true)?$/) && { isLinked: true }),
+    ...(marked && { mark: fields.one('mark', /^(inconsistent|replaced)$/) as SnapshotMark }),
     name: fields.one('name', VOLUME_NAME),
     line: fields.one('line', ID),
     stack: fields.one('stack', OPTIONAL_NAME),

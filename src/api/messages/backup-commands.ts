@@ -12,6 +12,8 @@ export const VOLUME_FOLDER = 'data'
 export const IMAGE_FILE = 'image.tar'
 /** A partial restore adds this to the name of each file that it could not read in full. */
 export const DAMAGED_SUFFIX = '.damaged'
+/** The paths of one `measure-folders`, and its answer, must fit into a message. */
+export const MAX_MEASURED_FOLDERS = 100
 
 interface InRepository {
   readonly repository: KnownRepository
@@ -60,6 +62,8 @@ export type BackupCommand =
       readonly maxPauseMs: number
       /** Without this, a 0.9.0 node fails the whole command in place of answering with a FailedVolume. */
       readonly takesFailures: true
+      /** Without this, a single file fails, because a leader of 0.9.0 would not find its snapshot. */
+      readonly takesFiles?: boolean
       /** gives the snapshots the mark `replaced` */
       readonly isReplaced?: boolean
     } & Storing)
@@ -95,6 +99,8 @@ export type BackupCommand =
       readonly deletes?: RequiredVolume | undefined
       /** the source of the bind mount that gets the data; the download then lies beside it */
       readonly folder?: string | undefined
+      /** The snapshot has a single file, which is to become `folder`. Not for a node below level 18. */
+      readonly isFile?: boolean
       /** takes what is readable; see DAMAGED_SUFFIX */
       readonly isPartial?: boolean
     } & InRepository)
@@ -123,6 +129,13 @@ export type BackupCommand =
   | ({ readonly kind: 'list-locks' } & InRepository)
   /** Removes the locks. Without `all`, it does so only if each one belongs to an ended process of this node. */
   | ({ readonly kind: 'unlock-repository'; readonly all: boolean } & InRepository)
+  /** Answers with a FolderLook for each source of a bind mount, after `withinMs` at the latest. Not for a node below level 18. */
+  | ({
+      readonly kind: 'measure-folders'
+      readonly paths: readonly string[]
+      readonly maxBytes: number
+      readonly withinMs: number
+    } & InRepository)
   /** Answers with an AnonymousVolume for each one that has data and that a running task can write to. */
   | { readonly kind: 'list-anonymous-volumes' }
   /** Deletes the local copies that `store-volumes` has left for the next run, except those of the volumes with these names. */

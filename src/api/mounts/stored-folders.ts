@@ -27,7 +27,10 @@ export function isStorableFolder(name: string): boolean {
 }
 
 /** Only what the service may write itself counts, so the label gives the cluster no access that the service lacks. */
-export function isStoredMount({ name, isBind, writes }: DataMount, serviceLabels: Labels | undefined): boolean {
+export function isStoredMount(
+  { name, isBind, writes }: Pick<DataMount, 'name' | 'isBind' | 'writes'>,
+  serviceLabels: Labels | undefined,
+): boolean {
   if (!isBind || !writes || !isStorableFolder(name)) return false
   const chosen = settingValue(BACKUPS.binds, serviceLabels) ?? false
   return typeof chosen === 'boolean' ? chosen : chosen.some((path) => isWithin(pathOfFolder(name), pathOfFolder(path)))

@@ -26,6 +26,10 @@ export interface VolumeRestore {
   readonly replacedId?: string | undefined
   /** for a folder: its path on the target with symbolic links resolved; the former contents stay there */
   readonly path?: string | undefined
+  /** Set if the snapshot is of a single file, which replaces the source of a bind mount. */
+  readonly isFile?: boolean | undefined
+  /** see `VolumeSubject.isLinked` */
+  readonly isLinked?: boolean | undefined
   /** whether a damaged snapshot is restored as far as it is readable */
   readonly isPartial?: boolean | undefined
   /** how often the download has failed; it is repeated only if the volume has no data to run on */

@@ -10,10 +10,19 @@ import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, toSecond, volumeReference } from '../volumes/records/volume-texts.ts'
-import { groupOf, isKept } from '../volumes/records/volume-users.ts'
-import { coverageOf } from './coverage.ts'
+import { isKept } from '../volumes/records/volume-users.ts'
+import { coverageOf, isDue, standsForFolder } from './coverage.ts'
+import { hasNoData } from './default-looks.ts'
 import { markNotes, restorable } from './marked-snapshots.ts'
-import { type Match, matchSnapshots, stacksOf, type VolumeSnapshot } from './match-snapshots.ts'
+import {
+  isBackedUpNow,
+  isByDefault,
+  type Match,
+  matchSnapshots,
+  stacksOf,
+  type VolumeSnapshot,
+} from './match-snapshots.ts'
+import { momentGroup } from './moment-group.ts'
 
 const MAX_NAMED = 5
 
@@ -27,7 +36,7 @@ export interface Wanted {
   readonly idPrefix: string
   /** The data goes into a new volume, so no other volume comes back with it. */
   readonly isBeside: boolean
-  /** Whether to skip the other volumes that were backed up at the same moment. */
+  /** Whether to skip the other volumes that were backed up at the same moment, and the folders of the default. */
   readonly isAlone: boolean
   /** the id of the other cluster that has written the snapshots; empty if they are the cluster's own */
   readonly cluster: string
@@ -37,6 +46,8 @@ export interface Choice {
   readonly matches: readonly Match[]
   /** the `matches` that are restored only because they were backed up together with a named volume */
   readonly unnamed: readonly Match[]
+  /** the `matches` whose folder only the default has included, and that the request does not name by its path */
+  readonly folders: readonly Match[]
   readonly notes: readonly string[]
   /** the stack that the request names; empty if it names a volume */
   readonly stack: string
@@ -69,7 +80,15 @@ export function chooseSnapshots(
   if (isVolume && isStack)
     throw new CodedError('AMBIGUOUS', `${name} is a stack and a volume: use --stack, or write NODE/${name}`)
   if (isStack && isBeside) throw new CodedError('INVALID_PARAMETER', `--to takes one volume, and ${name} is a stack`)
-  const own = runs.map((run) => run.filter(isStack ? ofStack : ofVolume))
+  const isUnasked = (match: Match): boolean => isByDefault(view, match) && !ofVolume(match)
+  // The default must not prevent a restore that would work without it, such as that of a removed stack.
+  const isSpared = (match: Match): boolean => isUnasked(match) && (isAlone || !isBackedUpNow(view, match))
+  const own = runs.map((run) => run.filter(isStack ? ofStack : ofVolume).filter((match) => !isSpared(match)))
+  if (own.every((run) => run.length === 0))
+    throw new CodedError(
+      'CONFLICT',
+      `the backups of ${name} have no volume, and ${sparedText(view, runs.flat().find(ofStack)!)}`,
+    )
   const { at, notes: ofRun } = chooseRun(view, own, wanted)
   // An id selects one replica's volume, or the run of a whole stack.
   const named = own[at]!.filter(({ snapshot }) => isStack || snapshot.id.startsWith(wanted.idPrefix))
@@ -82,12 +101,15 @@ export function chooseSnapshots(
     ...chosen.flatMap((match) => otherDataNote(view, match, earlier)),
     ...named.filter((match) => !chosen.includes(match)).map((match) => discardedNote(match, wanted)),
   ]
-  if (isBeside) return { matches: [onlyOne(view, chosen, name)], unnamed: [], notes, stack: '' }
+  if (isBeside) return { matches: [onlyOne(view, chosen, name)], unnamed: [], folders: [], notes, stack: '' }
   const ofMoment = runs[at]!.filter((match) => chosen.includes(match) || isNeeded(match)).filter(({ snapshot }) =>
     chosen.some((one) => one.snapshot.timeMs === snapshot.timeMs && one.snapshot.node === snapshot.node),
   )
-  const together = isAlone ? chosen : ofMoment
-  const spared = ofMoment.filter((match) => !together.includes(match) && match.volume)
+  const together = isAlone ? chosen : ofMoment.filter((match) => !isSpared(match))
+  const spared = ofMoment.filter((match) => !together.includes(match) && match.volume && !isSpared(match))
+  const sparedFolders = runs[at]!.filter(isSpared).filter(
+    (match) => (ofMoment.includes(match) || (isStack && ofStack(match))) && (!match.volume || isKnown(match.volume)),
+  )
   const homeless = together.filter((match) => isHomeless(view, match))
   const matches = together.filter((match) => !homeless.includes(match))
   if (!chosen.some((match) => matches.includes(match)))
@@ -95,7 +117,9 @@ export function chooseSnapshots(
   const added = matches.filter((match) => !chosen.includes(match))
   const isWhole = isStack || wanted.idPrefix === ''
   const isWanted = (match: Match): boolean =>
-    (isStack ? ofStack : ofVolume)(match) && (!match.volume || isKnown(match.volume))
+    (isStack ? ofStack : ofVolume)(match) &&
+    (!match.volume || isKnown(match.volume)) &&
+    !sparedFolders.some(({ volume }) => volume === match.volume)
   const left = isWhole ? unmatched(view, matches, (own[at + 1] ?? []).filter(isNeeded), isWanted) : []
   const lagging = withoutMoment(view, matches, ofMoment)
     .filter(isKnown)
@@ -104,6 +128,7 @@ export function chooseSnapshots(
   return {
     matches: matches.toSorted((a, b) => compareText(labelOf(view, a), labelOf(view, b))),
     unnamed: added,
+    folders: matches.filter(isUnasked),
     stack: isStack ? name : '',
     notes: [
       ...notes,
@@ -112,6 +137,7 @@ export function chooseSnapshots(
         (match) =>
           `WARNING: ${labelOf(view, match)} was backed up at the same moment, but is not restored: their data may be inconsistent.`,
       ),
+      ...sparedFolders.map((match) => `WARNING: the data may be inconsistent, because ${sparedText(view, match)}.`),
       ...lagging.map(
         (label) =>
           `WARNING: ${label} is used together with it, but has no snapshot of that moment, and is not restored: their data may be inconsistent.`,
@@ -206,7 +232,9 @@ function lacking(view: StoreView, run: readonly Match[], earlier: readonly (read
 
 /** The volumes that are normally backed up together with the restored ones, but have no snapshot from that moment. */
 function withoutMoment(view: StoreView, matches: readonly Match[], ofMoment: readonly Match[]): readonly Volume[] {
-  const partners = new Set(matches.flatMap(({ volume }) => (volume ? groupOf(view, volume) : [])))
+  const partners = new Set(
+    matches.flatMap(({ volume }) => (volume ? momentGroup(view, volume, (one) => isDue(view, one)) : [])),
+  )
   return [...partners].filter(
     (volume) => !ofMoment.some((match) => match.volume === volume) && coverageOf(view, volume).kind === 'due',
   )
@@ -223,6 +251,7 @@ function unmatched(
   const present = view
     .list('volume')
     .filter((volume) => !isKept(volume) && volume.storage !== 'shared' && isWanted({ snapshot, volume }))
+    .filter((volume) => !hasNoData(view, volume) && !standsForFolder(view, volume))
     .filter((volume) => !matches.some((match) => match.volume === volume))
   const removed = before
     .flatMap((match) => (match.volume ? [] : match.snapshot.name))
@@ -263,6 +292,11 @@ function otherDataNote(view: StoreView, match: Match, earlier: readonly Match[])
 function isDiscarded(view: StoreView, { snapshot: { name, stack, service }, volume }: Match): boolean {
   if (volume || service !== '' || view.servicesMounting(name).length > 0) return false
   return view.list('service').some(({ spec }) => spec.Labels?.[STACK_LABEL] === stack)
+}
+
+function sparedText(view: StoreView, match: Match): string {
+  const fact = `the folder ${labelOf(view, match)} is not restored`
+  return isBackedUpNow(view, match) ? `${fact} with --only` : `${fact} while no service has it backed up`
 }
 
 function discardedNote({ snapshot: { name } }: Match, wanted: Wanted): string {

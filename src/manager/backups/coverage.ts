@@ -1,5 +1,6 @@
 // Decides which volumes a run backs up.
 
+import { isWithin } from '../../api/mounts/bind-sources.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { isFolder, isStorableFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
@@ -7,13 +8,15 @@ import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
+import { deviceOf, isBackedUpFolder } from '../tasks/default-folders.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
-import { foldersContaining, isForeignFolder, isStoredFolder } from '../tasks/stored-folders.ts'
+import { isForeignFolder } from '../tasks/stored-folders.ts'
 import { isKept, tasksMounting } from '../volumes/records/volume-users.ts'
+import { hasNoData, lookOf } from './default-looks.ts'
 
 export type Coverage =
   | { readonly kind: 'due' }
-  /** It has opted out, is kept data, lies in a folder that is stored, is a folder that no service uses, or has never existed. */
+  /** It has opted out, is kept data, lies in a folder that is stored, is a folder without data or services, or has never existed. */
   | { readonly kind: 'ignored' }
   /** swarmd cannot read it at one moment. */
   | { readonly kind: 'uncovered'; readonly reason: string }
@@ -21,7 +24,7 @@ export type Coverage =
 export function coverageOf(view: StoreView, volume: Volume): Coverage {
   const { spec, storage } = volume
   if (isDue(view, volume)) return { kind: 'due' }
-  if (storage === 'plain' || !isWanted(view, volume)) return { kind: 'ignored' }
+  if (storage === 'plain' || !isWanted(view, volume) || standsForFolder(view, volume)) return { kind: 'ignored' }
   if (isFolder(spec.Name)) return coverageOfFolder(view, volume)
   const reason =
     storage === 'shared' ? 'it is on shared or temporary storage' : 'it has a driver or a device of its own'
@@ -30,13 +33,32 @@ export function coverageOf(view: StoreView, volume: Volume): Coverage {
 
 /** Much cheaper than `coverageOf`, which may read all services to tell why a folder is not due. */
 export function isDue(view: StoreView, volume: Volume): boolean {
-  const { spec, storage, presence, nodeId } = volume
+  const { storage, presence } = volume
   // Nodes report no folders, so the record of a bind mount stays `expected`.
-  const isStorable =
-    storage === 'plain'
-      ? presence !== 'expected'
-      : isStoredFolder(view, volume) && !isForeignFolder(view.get('node', nodeId), spec.Name)
+  const isStorable = storage === 'plain' ? presence !== 'expected' : isDueFolder(view, volume)
   return isStorable && isWanted(view, volume)
+}
+
+function isDueFolder(view: StoreView, volume: Volume): boolean {
+  if (!isBackedUpFolder(view, volume) || isForeignFolder(view.get('node', volume.nodeId), volume.spec.Name))
+    return false
+  return lookOf(view, volume)?.kind !== 'unstorable' && !hasNoData(view, volume)
+}
+
+/** Whether this is a volume with `o: bind`, whose backups go by the record of its folder. */
+export function standsForFolder(view: StoreView, volume: Volume): boolean {
+  const device = deviceOf(view, volume)
+  const record = device === undefined ? undefined : view.volumeAt(volume.nodeId, device)
+  return record !== undefined && isBackedUpFolder(view, record)
+}
+
+/** The records of the folders that are backed up, and have the files of this path on the node. */
+export function foldersContaining(view: StoreView, nodeId: string, name: string): readonly Volume[] {
+  if (isForeignFolder(view.get('node', nodeId), name)) return []
+  return view
+    .volumesOfNode(nodeId)
+    .filter(({ spec }) => isFolder(spec.Name) && isWithin(pathOfFolder(name), pathOfFolder(spec.Name)))
+    .filter((volume) => isDueFolder(view, volume))
 }
 
 function isWanted(view: StoreView, volume: Volume): boolean {
@@ -49,6 +71,9 @@ function isWanted(view: StoreView, volume: Volume): boolean {
 
 function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
   const { nodeId, spec } = volume
+  const look = lookOf(view, volume)
+  if (look?.kind === 'unstorable') return { kind: 'uncovered', reason: look.reason }
+  if (hasNoData(view, volume)) return { kind: 'ignored' }
   if (foldersContaining(view, nodeId, spec.Name).length > 0 || !isUsedFolder(view, volume)) return { kind: 'ignored' }
   return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
 }

@@ -6,6 +6,7 @@ import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
+import { backedUpFolders, isBackedUpFolder, isDefaultFolder } from '../tasks/default-folders.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { lineageOf } from '../volumes/records/volume-users.ts'
 
@@ -43,6 +44,17 @@ export function matchSnapshots(view: StoreView, run: readonly VolumeSnapshot[]):
     }
     return snapshots.map((snapshot) => ({ snapshot, volume: found.get(snapshot) }))
   })
+}
+
+/** Whether the snapshot is of a folder that only the default has included, then or now. */
+export function isByDefault(view: StoreView, { snapshot, volume }: Match): boolean {
+  return snapshot.isByDefault === true || (volume !== undefined && isDefaultFolder(view, volume))
+}
+
+/** Whether a service has the snapshot's folder backed up now. */
+export function isBackedUpNow(view: StoreView, { snapshot: { name, service, slot }, volume }: Match): boolean {
+  if (volume) return isBackedUpFolder(view, volume)
+  return backedUpFolders(view, view.byName('service', service), slot).includes(name)
 }
 
 /** The stacks that use the volume now, or else those that have used it, or else the one that has created it. Empty text: no stack. */

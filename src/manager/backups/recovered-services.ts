@@ -9,12 +9,14 @@ import type { MountSpec } from '../../api/spec.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 import { followsBindData } from '../tasks/bind-data.ts'
+import { isBackedUpFolder } from '../tasks/default-folders.ts'
 import { isMigration, withoutRun } from '../tasks/migrations.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, newest, slotsOf } from '../tasks/slots.ts'
-import { foldersContaining, isStoredFolder } from '../tasks/stored-folders.ts'
+import { foldersContaining } from './coverage.ts'
+import { hasNoData } from './default-looks.ts'
 import { backupOf } from './repository.ts'
 
 export interface RecoveredService {
@@ -62,7 +64,7 @@ function startBlockReason(view: StoreView, service: Service, isRehearsal: boolea
   if (!followsBindData(view, service)) return undefined
   const paths = view
     .volumesOfService(service.spec.Name ?? '')
-    .filter((volume) => isFolder(volume.spec.Name) && !isBackedUp(view, volume, service))
+    .filter((volume) => isFolder(volume.spec.Name) && !hasNoData(view, volume) && !isBackedUp(view, volume, service))
     .map(({ spec }) => spec.Name)
   const used = writtenFolders(service).filter((path) => paths.some((other) => overlaps(path, other)))
   const isTemplate = bindSources(slotOf(service, 1)).some((source) => source.isTemplate)
@@ -76,7 +78,9 @@ function startBlockReason(view: StoreView, service: Service, isRehearsal: boolea
 function folderNotices(view: StoreView, service: Service): readonly string[] {
   const { Name, Labels } = service.spec
   const waits = !isGlobal(service.spec) && labelledToStay(true, {}, Labels, view.cluster()?.spec.Labels) === true
-  const stored = view.list('volume').filter((volume) => isStoredFolder(view, volume) && backupOf(view, volume)?.stored)
+  const stored = view
+    .list('volume')
+    .filter((volume) => isBackedUpFolder(view, volume) && (backupOf(view, volume)?.stored || hasNoData(view, volume)))
   const paths = writtenFolders(service).filter(
     (path) => !stored.some(({ spec }) => isWithin(path, pathOfFolder(spec.Name))),
   )

@@ -6,11 +6,14 @@ import { isOwnSnapshot, type Recovery } from '../../api/backups/recovery.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { BackupState } from '../../api/kinds/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
-import type { StoreObject } from '../../api/objects.ts'
+import type { StoreObject, Volume } from '../../api/objects.ts'
+import { groupBy } from '../../lib/collections/group-by.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
+import { outerFolder } from '../volumes/restores/folder-targets.ts'
+import { isRestoring } from '../volumes/restores/restores.ts'
 import type { StateSnapshot } from './last-states.ts'
 import { recoveredService } from './recovered-services.ts'
 import { recoveredVolume } from './recovered-volumes.ts'
@@ -77,7 +80,7 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
     objects: [
       ...allObjects(view).filter(({ kind }) => !REWRITTEN.has(kind)),
       ...services.flatMap(({ objects }) => objects),
-      ...volumes.flatMap(({ volume }) => volume ?? []),
+      ...withJointRestores(volumes.flatMap(({ volume }) => volume ?? [])),
       {
         ...repository,
         access,
@@ -96,6 +99,15 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
       },
     ],
   }
+}
+
+/** A folder switches together with those in it. If it came later, it would replace them by its own version of their files. */
+function withJointRestores(volumes: readonly Volume[]): readonly Volume[] {
+  const byNode = groupBy(volumes.filter(isRestoring), ({ nodeId }) => nodeId)
+  return volumes.map((volume) => {
+    const outer = isRestoring(volume) && outerFolder(volume, byNode.get(volume.nodeId) ?? [])
+    return outer ? { ...volume, restore: { ...volume.restore, id: outer.restore.id } } : volume
+  })
 }
 
 function repositoryNotices(repository: RepositoryRecord, options: RecoveryOptions): readonly string[] {

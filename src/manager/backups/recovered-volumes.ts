@@ -10,8 +10,10 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, toSecond } from '../volumes/records/volume-texts.ts'
 import { isKept, tasksMounting, usersOf } from '../volumes/records/volume-users.ts'
+import { formOf } from '../volumes/restores/folder-targets.ts'
 import { withRestore } from '../volumes/restores/restores.ts'
-import { coverageOf } from './coverage.ts'
+import { coverageOf, foldersContaining, standsForFolder } from './coverage.ts'
+import { hasNoData } from './default-looks.ts'
 import { migratedSince } from './migrated-since.ts'
 import { newestSnapshotOf, withoutLastSnapshot } from './missing-snapshots.ts'
 import { backupOf, snapshotsOf } from './repository.ts'
@@ -33,7 +35,8 @@ export interface VolumeSources {
 export function recoveredVolume(view: StoreView, stored: Volume, sources: VolumeSources): RecoveredVolume {
   const { spec, nodeId, storage, presence } = stored
   const volume = withoutOtherNodes(withoutMissing(view, stored, sources))
-  if (isKept(stored) || storage === 'shared') return { volume: undefined, notices: [] }
+  if (isKept(stored) || storage === 'shared' || hasNoData(view, stored) || standsForFolder(view, stored))
+    return { volume: undefined, notices: [] }
   const coverage = coverageOf(view, stored)
   const named = coverage.kind === 'due' ? snapshotsOf(view, stored) : []
   const last = named.find(({ snapshotId }) => sources.snapshots.has(snapshotId)) ?? named[0]
@@ -46,6 +49,7 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
       takenAt: formatTime(snapshot.timeMs),
       requestedAt: formatTime(sources.wallMs),
       sizeBytes: snapshot.sizeBytes,
+      ...formOf(snapshot),
     }
     const migration = last && migratedSince(view, stored, last.index)
     const what = `The snapshot of volume ${spec.Name} (${toSecond(restore.takenAt)})`
@@ -61,7 +65,10 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
   }
   const isMissing = wanted !== undefined || (coverage.kind === 'due' && backupOf(view, stored)?.isLost === true)
   if (isMissing) return { volume, notices: [missingNotice(view, stored, wanted?.takenAt, sources)] }
-  if (isFolder(spec.Name)) return { volume, notices: directoryNotices(view, stored) }
+  if (isFolder(spec.Name))
+    return coverage.kind === 'ignored' && isInStoredFolder(view, stored)
+      ? { volume: undefined, notices: [] }
+      : { volume, notices: directoryNotices(view, stored) }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
   if (presence === 'expected' && !hasRun) return { volume: undefined, notices: [] }
   const reason =
@@ -74,6 +81,14 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
     volume,
     notices: [`Volume ${spec.Name} of ${nodeName(view, nodeId)} is not restored: ${reason}. ${remedy(view, stored)}`],
   }
+}
+
+/** Whether all services of the folder wait for a snapshot that has its files. They must not wait for its own record too. */
+function isInStoredFolder(view: StoreView, { nodeId, spec, slots }: Volume): boolean {
+  return foldersContaining(view, nodeId, spec.Name).some(
+    (outer) =>
+      backupOf(view, outer)?.stored && slots.every(({ service }) => outer.slots.some((one) => one.service === service)),
+  )
 }
 
 /** Advice must not name a snapshot that cannot be restored. */

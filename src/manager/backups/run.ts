@@ -16,6 +16,7 @@ import type { Surveyor } from '../volumes/survey/surveyor.ts'
 import type { VolumeKeeper } from '../volumes/volume-keeper.ts'
 import { findAnonymousData } from './anonymous-volumes.ts'
 import { eachNode } from './each-node.ts'
+import { FolderSurvey } from './folder-survey.ts'
 import { listWithRelatives } from './list-snapshots.ts'
 import { trimLocalCopies } from './local-copies.ts'
 import { recordLostSnapshots } from './lost-snapshots.ts'
@@ -56,6 +57,7 @@ export class Run {
   /** by the id of a volume, or the name of a step */
   readonly #interruptions = new Map<string, number>()
   readonly #volumes: VolumePasses
+  readonly #folders: FolderSurvey
 
   /** @param signal must abort when the repository's record is removed, or its access changes */
   constructor(options: RunOptions, signal: AbortSignal) {
@@ -68,22 +70,33 @@ export class Run {
       isRepeated: (key, error) => this.#isRepeated(key, error),
       workAhead: () => this.#uploadImages(),
     })
+    this.#folders = new FolderSurvey({
+      context: () => this.#context(),
+      isRepeated: (key, error) => this.#isRepeated(key, error),
+      signal,
+    })
   }
 
   /** @throws if a result cannot be stored, or the signal aborts */
   async finish(): Promise<void> {
     const { log } = this.#options
+    await this.#work().finally(() => this.#folders.close())
+    const { number, hasFailed, error } = this.#context().run
+    if (hasFailed) log.warn({ number, err: error }, 'backup failed')
+    else log.info({ number }, 'backup completed')
+  }
+
+  async #work(): Promise<void> {
     for (let { run } = this.#context(); run.endedAt === ''; { run } = this.#context()) {
       const step = STEP_NAMES.find((name) => !run.steps[name])
       if (run.number === 0) await this.#begin()
       else if (step === undefined) await this.#end()
       // Nothing is awaited between this check and the step `state`, so that the state belongs to the volumes' snapshots.
-      else if (!run.steps.state && this.#volumes.hasOpenVolumes()) await this.#volumes.pass()
-      else await this.#step(step)
+      else if (!run.steps.state && this.#volumes.hasOpenVolumes()) {
+        this.#folders.measureRest()
+        await this.#volumes.pass()
+      } else await this.#step(step)
     }
-    const { number, hasFailed, error } = this.#context().run
-    if (hasFailed) log.warn({ number, err: error }, 'backup failed')
-    else log.info({ number }, 'backup completed')
   }
 
   #context(): StepContext {
@@ -110,6 +123,7 @@ export class Run {
     await recordOtherWriter(context, listed)
     // The volumes of a stack that was deployed a moment ago are not reported yet.
     await eachNode(view.list('node'), ({ id }) => surveyor.catchUp(id, this.#signal))
+    await this.#folders.measureBriefly()
     await trimLocalCopies(context)
     const anonymous = await findAnonymousData(context)
     const number = Math.max(listed.own.at(-1)?.number ?? 0, context.repository.stateRun ?? 0) + 1

@@ -1,6 +1,7 @@
 // Has a node store a group of volumes, and writes the results into the volumes' records.
 
 import type { VolumeBackup } from '../../api/backups/records.ts'
+import { hasFeature } from '../../api/feature-levels.ts'
 import type { FailedVolume, VolumeToStore } from '../../api/messages/backup-commands.ts'
 import type { Volume } from '../../api/objects.ts'
 import { copySettings } from '../../api/volumes/labels.ts'
@@ -9,6 +10,7 @@ import { BackupCommands } from '../links/backup-commands.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
 import { type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { isDefaultFolder } from '../tasks/default-folders.ts'
 import { updated } from '../volumes/claims/binding.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import type { VolumeGroup } from '../volumes/records/volume-users.ts'
@@ -23,7 +25,11 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
   const { view, proposer, commands, repository, run, clock, log, signal } = context
   // A transaction that changes nothing proves that this manager still leads, and that the records are current.
   const index = await proposer.propose(group.map(unchanged))
-  const settings = group.flatMap((volume) => labelsInEffect(view, volume).map(copySettings))
+  // A folder has no labels, so its default must not override the limit that a volume has for the pause.
+  const chosen = group.filter((volume) => !isDefaultFolder(view, volume))
+  const settings = (chosen.length > 0 ? chosen : group).flatMap((volume) =>
+    labelsInEffect(view, volume).map(copySettings),
+  )
   const { pauseMs, snapshots } = await new BackupCommands(commands, group[0].nodeId, signal).storeVolumes({
     repository: accessOf(repository),
     origin: originOf(view, repository, run),
@@ -31,6 +37,7 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
     volumes: group.map((volume) => toStore(context, volume)),
     maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
     takesFailures: true,
+    takesFiles: hasFeature(view.cluster(), 'folderBackups'),
   })
   const lastCommonRun = group
     .filter((_, at) => 'failure' in snapshots[at]!)
@@ -76,7 +83,9 @@ function failureText(view: StoreView, { nodeId }: Volume, { failure, markedId }:
 
 function toStore({ view, repository }: StepContext, volume: Volume): VolumeToStore {
   const hooks = labelsInEffect(view, volume).map((labels) => copySettings(labels).hook)
-  return { ...volumeToStore(view, volume, repository.access.id), hook: hooks.find(Boolean) ?? '' }
+  const { identity, ...rest } = volumeToStore(view, volume, repository.access.id)
+  const mark = isDefaultFolder(view, volume) && ({ isByDefault: true } as const)
+  return { ...rest, identity: { ...identity, ...mark }, hook: hooks.find(Boolean) ?? '' }
 }
 
 /** A volume that was moved or replaced meanwhile gets no result, so the run takes it again. */
@@ -91,7 +100,9 @@ async function record(
     const results = group.flatMap(({ id, stamp }, at) => {
       const volume = view.get('volume', id)
       if (volume?.stamp !== stamp) return []
-      return { volume, backup: { repositoryId: repository.access.id, ...resultOf(volume, at) } }
+      const { look: _, ...result } = resultOf(volume, at)
+      const look = isDefaultFolder(view, volume) && backupOf(view, volume)?.look
+      return { volume, backup: { repositoryId: repository.access.id, ...result, ...(look && { look }) } }
     })
     const changes = results.map(({ volume, backup }) => updated(volume, { backup }))
     if (!repository.run.hasFailed && results.some(({ backup }) => backup.failure))

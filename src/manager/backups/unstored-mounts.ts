@@ -12,8 +12,9 @@ import type { StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { mayRun } from '../tasks/slots.ts'
-import { foldersContaining } from '../tasks/stored-folders.ts'
 import { isUnnamed } from './anonymous-volumes.ts'
+import { foldersContaining } from './coverage.ts'
+import { hasNoData } from './default-looks.ts'
 import { repositoryOf } from './repository.ts'
 
 export interface UnstoredMount {
@@ -40,7 +41,7 @@ export function unstoredMounts(
       const { nodeId, slot } = task
       if (!nodeId || !(mayRun(task) || runsBriefly)) return []
       return writtenBy(mayRun(task) ? task : slotOf(service, slot))
-        .filter(({ kind, name }) => kind !== 'bind' || foldersContaining(wholeView(view), nodeId, name).length === 0)
+        .filter(({ kind, name }) => kind !== 'bind' || lacksBackup(wholeView(view), nodeId, name))
         .map((mount) => ({ ...mount, service, nodeId }))
     })
   })
@@ -50,6 +51,11 @@ export function unstoredMounts(
     return { kind: 'anonymous' as const, service, nodeId, name: `${service.spec.Name}:${path}` }
   })
   return [...ofSpecs, ...anonymous]
+}
+
+function lacksBackup(view: StoreView, nodeId: string, path: string): boolean {
+  const record = view.volumeAt(nodeId, path)
+  return foldersContaining(view, nodeId, path).length === 0 && !(record && hasNoData(view, record))
 }
 
 function writtenBy(slot: SlotSpec): readonly Pick<UnstoredMount, 'kind' | 'name'>[] {

@@ -3,14 +3,18 @@
 import type { BackupRun } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { StoreView } from '../store/types.ts'
+import { isDefaultFolder } from '../tasks/default-folders.ts'
 import { folderObstacle } from '../tasks/stored-folders.ts'
 import { waysBackTexts } from '../volumes/advice/way-texts.ts'
 import { sourceObstacle } from '../volumes/moves/targets.ts'
 import { nodesInDoubt } from '../volumes/records/history.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
-import { groupOf, type VolumeGroup } from '../volumes/records/volume-users.ts'
+import type { VolumeGroup } from '../volumes/records/volume-users.ts'
+import { lacksDisk } from '../volumes/restores/folder-targets.ts'
 import { coverageOf } from './coverage.ts'
+import { awaitsLook, defaultObstacle } from './default-looks.ts'
 import { migratedSince } from './migrated-since.ts'
+import { momentGroup } from './moment-group.ts'
 import { backupOf } from './repository.ts'
 import { resticObstacle } from './repository-nodes.ts'
 import { readOf, stackOf } from './stack-reads.ts'
@@ -39,6 +43,10 @@ const DONE: VolumeTurn = { kind: 'done' }
 const MAX_READS = 3
 
 export function volumeTurn(view: StoreView, run: BackupRun, volume: Volume, patience: Patience): VolumeTurn {
+  if (awaitsLook(view, run, volume))
+    return patience.forNodes
+      ? { kind: 'wait', reason: 'it is being measured', isForMigration: false, outdatedBy: undefined }
+      : { kind: 'fail', reason: `node ${nodeName(view, volume.nodeId)} has not measured it` }
   const coverage = coverageOf(view, volume)
   if (coverage.kind === 'ignored') return DONE
   if (coverage.kind === 'uncovered') return { kind: 'skip', reason: coverage.reason }
@@ -60,13 +68,31 @@ export function volumeTurn(view: StoreView, run: BackupRun, volume: Volume, pati
   if (awaited) return { kind: 'wait', reason: awaited, isForMigration: false, outdatedBy }
   if (running && patience.forMigration)
     return { kind: 'wait', reason: `the migration ${running} has not ended`, isForMigration: true, outdatedBy }
-  const group = groupOf(view, volume).filter((other) => other === volume || isReadable(view, other)) as [Volume]
+  // A folder that the last run has stored will hardly be too large now, so its replica's volumes are not read without it.
+  const isRead = (other: Volume): boolean =>
+    isReadable(view, other) && (!awaitsLook(view, run, other) || (patience.forNodes && isStored(view, other)))
+  const group = groupToStore(view, volume, isRead)
+  const measured = group.find((other) => awaitsLook(view, run, other))
+  if (measured)
+    return { kind: 'wait', reason: `${measured.spec.Name} is being measured`, isForMigration: false, outdatedBy }
   const tooMany = sourceObstacle(view, group, 'backup')
   return tooMany ? { kind: 'fail', reason: tooMany } : { kind: 'store', group, despite: running, outdatedBy }
 }
 
 export function spoiledText(migration: string): string {
   return `its snapshot may lack changes of the migration ${migration}`
+}
+
+/** The default must not make a group so large that volumes lose their backup. */
+function groupToStore(view: StoreView, volume: Volume, isRead: (volume: Volume) => boolean): VolumeGroup {
+  const whole = momentGroup(view, volume, isRead)
+  if (isDefaultFolder(view, volume) || !sourceObstacle(view, whole, 'backup')) return whole
+  return momentGroup(view, volume, (other) => isRead(other) && !isDefaultFolder(view, other))
+}
+
+function isStored(view: StoreView, volume: Volume): boolean {
+  const { stored, failure } = backupOf(view, volume) ?? {}
+  return stored !== undefined && !failure
 }
 
 function isReadable(view: StoreView, volume: Volume): boolean {
@@ -81,6 +107,10 @@ function obstacleOf(view: StoreView, volume: Volume): string {
   const obstacle = resticObstacle(node) || folderObstacle(node, volume.spec.Name)
   const wayOut = node ? '' : `; ${waysBackTexts(view, [volume]).join('; ')}`
   if (obstacle) return `node ${nodeName(view, volume.nodeId)} cannot store it: ${obstacle}${wayOut}`
+  if (lacksDisk(node, volume.spec.Name))
+    return `its disk is missing on node ${nodeName(view, volume.nodeId)}: mount it again`
+  const ofDefault = defaultObstacle(view, volume)
+  if (ofDefault) return ofDefault
   const hasReports = nodesInDoubt(view, volume).every((id) => !resticObstacle(view.get('node', id)))
   return hasReports && nodesInDoubt(view, volume).length > 0 ? '' : sourceObstacle(view, [volume], 'backup')
 }

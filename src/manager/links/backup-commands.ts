@@ -1,6 +1,7 @@
 // Sends a node the commands about a repository that have an answer or carry bytes, and validates the answers. The other commands of
 // api/messages/backup-commands.ts need only `NodeCommands.call`.
 
+import type { FolderLook } from '../../api/backups/folder-look.ts'
 import { parseSnapshot, SNAPSHOT_ID, type Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type {
   AnonymousVolume,
@@ -125,6 +126,12 @@ export class BackupCommands {
     })
   }
 
+  async measureFolders(fields: Fields<'measure-folders'>): Promise<readonly FolderLook[]> {
+    const looks = await this.#call({ kind: 'measure-folders', ...fields })
+    if (!Array.isArray(looks) || looks.length !== fields.paths.length) throw malformed()
+    return looks.map(parseLook)
+  }
+
   #call(command: BackupCommand): Promise<unknown> {
     return this.#commands.call(this.#nodeId, command, this.#signal)
   }
@@ -156,6 +163,16 @@ function parseFailed(value: unknown): FailedVolume | undefined {
   if (failure === undefined) return undefined
   if (typeof failure !== 'string' || (markedId !== undefined && !isId(markedId))) throw malformed()
   return { failure: printable(failure).slice(0, MAX_FAILURE_LENGTH), markedId }
+}
+
+function parseLook(value: unknown): FolderLook {
+  const look = (value ?? {}) as FolderLook
+  if (look.kind === 'empty') return { kind: look.kind }
+  if ((look.kind === 'data' || look.kind === 'unfinished') && isCount(look.sizeBytes))
+    return { kind: look.kind, sizeBytes: look.sizeBytes }
+  if ((look.kind === 'unstorable' || look.kind === 'failed') && typeof look.reason === 'string')
+    return { kind: look.kind, reason: printable(look.reason).slice(0, MAX_FAILURE_LENGTH) }
+  throw malformed()
 }
 
 function parseLine(line: string): unknown {

@@ -1,12 +1,15 @@
 // Backups to the repository that are overdue, have failed or cannot be read, and volumes that have no backup.
 
+import { isTooLarge, MAX_DEFAULT_BYTES } from '../../api/backups/folder-look.ts'
 import type { RunFailure, VolumeBackup } from '../../api/backups/records.ts'
 import type { Recovery } from '../../api/backups/recovery.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Repository, Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
+import { settingValue } from '../../api/settings/setting.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { bytesSize } from '../../lib/go-text/units.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
@@ -19,7 +22,8 @@ import { ageMs } from '../loop/waits.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
-import { toSecond } from '../volumes/records/volume-texts.ts'
+import { defaultUsers, isDefaultFolder } from '../tasks/default-folders.ts'
+import { nodeName, toSecond } from '../volumes/records/volume-texts.ts'
 import { recordedStacks } from '../volumes/records/volume-users.ts'
 import { ofCluster } from './nodes.ts'
 import { command, type Finding, VIEWER } from './problem.ts'
@@ -56,17 +60,36 @@ export function backupProblems(view: StoreView, nowMs: number): readonly Problem
   const clusterMissedAt = missedAt(stateStoredAt ?? damageOf(repository)?.at ?? loss?.at)
   const ofVolumes = view.list('volume').flatMap((volume): readonly ProblemJson[] => {
     const { id, spec, meta } = volume
-    const { stored, failure, isLost } = backupOf(whole, volume) ?? {}
+    const { stored, failure, isLost, look } = backupOf(whole, volume) ?? {}
+    const about = { Key: `volume/${id}/backup`, Object: { Type: 'volume', ID: id, Name: spec.Name } } as const
+    const last = lastText(stored?.takenAt, isLost === true)
+    // A label ends this problem at once, although the failure stays in the record until the next run.
+    if (isTooLarge(look))
+      return isDefaultFolder(whole, volume) && isDue(whole, volume)
+        ? [{ ...about, Stack: stackOf(volume), ...tooLarge(view, volume, last) }]
+        : []
     // If the last run has neither stored the volume nor failed to, the volume was not due then.
     if ((!failure && !clusterMissedAt) || volume.restore || !isDue(whole, volume)) return []
     const missed = missedAt(stored?.takenAt ?? meta.createdAt)
     if (!missed && !failure) return []
-    const summary = `the backup of volume ${spec.Name} ${missed ? 'is overdue' : 'has failed'}`
-    const object = { Type: 'volume', ID: id, Name: spec.Name } as const
-    const finding = unfinished(summary, missed, failure, lastText(stored?.takenAt, isLost === true))
-    return [{ Key: `volume/${id}/backup`, Object: object, Stack: stackOf(volume), ...finding }]
+    const summary = `the backup of ${isFolder(spec.Name) ? 'folder' : 'volume'} ${spec.Name} ${missed ? 'is overdue' : 'has failed'}`
+    return [{ ...about, Stack: stackOf(volume), ...unfinished(summary, missed, failure, last) }]
   })
   return [...(repositoryOf(view) ? ofRepository(view, repository, clusterMissedAt, nowMs) : []), ...ofVolumes]
+}
+
+function tooLarge(view: StoreView, volume: Volume, last: string): Finding {
+  const { label } = BACKUPS.binds
+  const services = defaultUsers(view, volume).map(({ spec }) => spec.Name ?? '')
+  return {
+    Kind: 'backup',
+    Severity: 'warning',
+    Summary: `the folder ${volume.spec.Name} of node ${nodeName(view, volume.nodeId)} is too large to be backed up without a label`,
+    Cause: `it has more than ${bytesSize(MAX_DEFAULT_BYTES)}, so runs store the rest and fail; ${last}`,
+    Advice: `An admin chooses with a label of ${someOf(services, NAMED)}: ${label}=true includes the service's folders, ${label}=false leaves them out, and a list of paths includes only those. For a stack or project, put the label into its file too.`,
+    Command: services[0] ? command('service', 'update', '--label-add', `${label}=true`, services[0]) : '',
+    Since: volume.backup?.failure?.at ?? '',
+  }
 }
 
 function ofRepository(
@@ -163,7 +186,10 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
       .filter((volume) => test(backupOf(whole, volume)) && coverageOf(whole, volume).kind === kind)
       .map(({ spec }) => spec.Name)
   const optOut = `; the label ${BACKUPS.includesVolume.label}=false leaves a volume out.`
-  const lacking = named('due', (backup) => !backup)
+  const lacking = named(
+    'due',
+    (backup) => !backup?.stored && !backup?.failure && !backup?.isLost && !isTooLarge(backup?.look),
+  )
   if (!repository)
     return hint(
       lacking,
@@ -172,7 +198,9 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
       `An admin can turn backups on${optOut}`,
       command('backup', 'init', '--help'),
     )
-  const mounts = unstoredMounts(view).filter(({ service }) => isAsked(service.spec.Labels?.[STACK_LABEL] ?? ''))
+  const mounts = unstoredMounts(view)
+    .filter(({ service }) => isAsked(service.spec.Labels?.[STACK_LABEL] ?? ''))
+    .filter(({ kind, service }) => kind !== 'bind' || settingValue(BACKUPS.binds, service.spec.Labels) !== false)
   const mounted = (kind: UnstoredMount['kind']): readonly string[] =>
     mounts.flatMap((mount) => (mount.kind === kind ? mount.name : []))
   const empty = (isEmptied: true | undefined): readonly string[] =>
@@ -208,7 +236,7 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
       mounted('bind'),
       'bind mount',
       'no backup',
-      `An admin can include a local folder with the service's label ${BACKUPS.binds.label}=true. A read-only mount gets no hint.`,
+      `An admin can include a local folder with the service's label ${BACKUPS.binds.label}=true. A read-only mount gets no hint, and neither does a service with ${BACKUPS.binds.label}=false.`,
     ),
   ]
 }

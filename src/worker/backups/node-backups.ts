@@ -2,6 +2,7 @@
 // simulator has a model. api/messages/backup-commands.ts says what each command does.
 
 import type { Readable, Writable } from 'node:stream'
+import type { FolderLook } from '../../api/backups/folder-look.ts'
 import type { ListedSnapshot } from '../../api/backups/snapshot-tags.ts'
 import type {
   AnonymousVolume,
@@ -44,6 +45,7 @@ export interface NodeBackups {
   removeKey(command: BackupCommandOf<'remove-key'>, signal: AbortSignal): Promise<void>
   locks(command: BackupCommandOf<'list-locks'>, signal: AbortSignal): Promise<readonly string[]>
   unlock(command: BackupCommandOf<'unlock-repository'>, signal: AbortSignal): Promise<void>
+  measureFolders(command: BackupCommandOf<'measure-folders'>, signal: AbortSignal): Promise<readonly FolderLook[]>
   anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]>
   trimLocalCopies(command: BackupCommandOf<'trim-local-copies'>): Promise<void>
 }
@@ -86,6 +88,7 @@ const HANDLERS: Handlers = {
   'remove-key': (backups, command, signal) => backups.removeKey(command, signal),
   'list-locks': (backups, command, signal) => backups.locks(command, signal),
   'unlock-repository': (backups, command, signal) => backups.unlock(command, signal),
+  'measure-folders': (backups, command, signal) => backups.measureFolders(command, signal),
   'list-anonymous-volumes': (backups, _, signal) => backups.anonymousVolumes(signal),
   'trim-local-copies': (backups, command) => backups.trimLocalCopies(command),
 }

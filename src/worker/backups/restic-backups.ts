@@ -1,10 +1,12 @@
 // Stores a node's volumes and images with the real restic, and brings volumes back.
 
+import { setMaxListeners } from 'node:events'
 import { createWriteStream } from 'node:fs'
-import { lstat, mkdir, writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { lstat, mkdir, stat, writeFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import { type Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import type { FolderLook } from '../../api/backups/folder-look.ts'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import {
   DRAFT_TIME_MS,
@@ -24,18 +26,24 @@ import {
   VOLUME_FOLDER,
   type VolumeToStore,
 } from '../../api/messages/backup-commands.ts'
+import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Progress } from '../../api/volumes/commands.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
+import { fewAtOnce } from '../../lib/async/few-at-once.ts'
+import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
 import { digHoles, measureTree, orIfAbsent, type Room, restoreRoomBytes } from '../volumes/directories.ts'
+import { resolved, SINGLE_FILE } from '../volumes/host-folders.ts'
 import type { RepositoryVolumes } from '../volumes/repository-volumes.ts'
+import { lookAtFolder, ownFilesIn } from './look-at-folder.ts'
 import type { NodeBackups } from './node-backups.ts'
 import { type NewSnapshot, ResticRepository, type Saved } from './restic-repository.ts'
 import type { ResticRunnerOptions } from './restic-runner.ts'
 import { type Place, placeOf, requireWayBack } from './restore-room.ts'
+import { fileSource, unwrapFile } from './single-file.ts'
 import { type Copier, type Reading, storeTogether, type Tree, type TreeSnapshot } from './store-together.ts'
 
 export interface ResticBackupsOptions extends Omit<ResticRunnerOptions, 'cacheDirectory'> {
@@ -55,6 +63,8 @@ export interface ResticBackupsOptions extends Omit<ResticRunnerOptions, 'cacheDi
   >
   /** `docker save`; the stream fails if it is cut off */
   readonly saveImage: (name: string) => Promise<Readable>
+  /** where swarmd keeps its keys and state */
+  readonly stateDirectory: string
   readonly log: Log
 }
 
@@ -65,12 +75,14 @@ type VolumeTree = Tree & Pick<VolumeToStore, 'source'>
 /** The hosts under which `restic snapshots` lists what is no volume. No volume can have such a name. */
 const STATE_HOST = '@state'
 const IMAGE_HOST = '@images'
+const FOLDERS_AT_ONCE = 16
 const PROGRESS_STEP_BYTES = 4 * 1024 * 1024
 const FILE_NAME = /^\w[\w.-]{0,99}$/
 
 export class ResticBackups extends ResticRepository implements NodeBackups {
   readonly #volumes: ResticBackupsOptions['volumes']
   readonly #saveImage: ResticBackupsOptions['saveImage']
+  readonly #stateDirectory: string
   readonly #clock: Clock
   readonly #log: Log
 
@@ -78,6 +90,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     super({ ...options, cacheDirectory: () => options.volumes.ownFolder('restic-cache') })
     this.#volumes = options.volumes
     this.#saveImage = options.saveImage
+    this.#stateDirectory = options.stateDirectory
     this.#clock = options.clock
     this.#log = options.log
   }
@@ -96,8 +109,9 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
           if (hook) await this.#volumes.hook({ kind: 'hook', name: source.name, command: hook }, signal)
           if (command.isReplaced) await this.#requireWayBack(source, signal)
         },
-        directory: () => this.#volumes.directoryOf(volume.source),
-        save: (reading) => this.#saveTree(command, volume, reading, command.nowMs + reading.stillMs - startMs, signal),
+        directory: () => this.#pathToStore(command, volume),
+        save: (reading) =>
+          this.#saveVolume(command, volume, reading, command.nowMs + reading.stillMs - startMs, signal),
       }),
     )
     const copies = await this.#volumes.localCopies()
@@ -112,6 +126,21 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const times = { pauseMs: stored.pauseMs, tookMs: Math.round(this.#clock.nowMs() - startMs) }
     this.#log.info({ volumes: volumes.map(({ source }) => source.name), ...times }, 'volumes read and stored')
     return stored
+  }
+
+  measureFolders(command: BackupCommandOf<'measure-folders'>, signal: AbortSignal): Promise<readonly FolderLook[]> {
+    const { repository, paths, maxBytes, withinMs } = command
+    const resolve = (name: string): Promise<string> => this.#volumes.directoryOf({ name, stamp: '' })
+    const options = { repository, maxBytes, resolve, stateDirectory: this.#stateDirectory }
+    return withinTime(this.#clock, withinMs, signal, async (limited) => {
+      setMaxListeners(0, limited)
+      const looks: FolderLook[] = []
+      await fewAtOnce(paths, FOLDERS_AT_ONCE, async (path, at) => {
+        looks[at] = await lookAtFolder(path, options, limited)
+      })
+      signal.throwIfAborted()
+      return looks
+    })
   }
 
   anonymousVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
@@ -162,7 +191,8 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         percent: Math.min(99, Math.floor((100 * bytes) / (sizeBytes || 1))),
       })
     const copy = { id, generation, origin: snapshotId, lineage }
-    const { folder } = command
+    const { folder, isFile } = command
+    if (folder) await this.#requireNoOwnFiles(await resolved(pathOfFolder(folder)), command, 'replaced')
     const requireRoom = (room: Room): Promise<Place> => this.#placeOf(command, room, signal)
     const room = folder ? undefined : await this.#volumes.scarceRoom(copy, sizeBytes, mayReplace ?? deletes, signal)
     if (room && (await requireRoom(room)) === 'in place' && mayReplace) {
@@ -189,6 +219,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
           `the snapshot ${snapshotId.slice(0, 8)} has no volume: choose another one`,
         )
       if (!hasHoles) await digHoles(files, sparing)
+      if (folder && isFile) await unwrapFile(files, snapshotId, command.isPartial)
       return files
     }
     if (folder)
@@ -219,11 +250,64 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     requireWayBack(size, await restoreRoomBytes(directory, size.diskBytes), await this.keepsHoles())
   }
 
-  /** Stores any folder as VOLUME_FOLDER. */
+  /** @throws {CodedError} CONFLICT */
+  async #requireNoOwnFiles(
+    path: string,
+    { repository }: Pick<Storing, 'repository'>,
+    what: 'stored' | 'replaced',
+  ): Promise<void> {
+    const reason = await ownFilesIn(path, { repository, stateDirectory: this.#stateDirectory })
+    if (reason) throw new CodedError('CONFLICT', `${path} cannot be ${what}, because ${reason}`)
+  }
+
+  /** @throws {CodedError} VOLUME_MISSING, CONFLICT */
+  async #pathToStore(command: BackupCommandOf<'store-volumes'>, { source, identity }: VolumeToStore): Promise<string> {
+    const path = await this.#volumes.directoryOf(source)
+    // A link may lead elsewhere than when the folder was measured.
+    if (identity.isByDefault) await this.#requireNoOwnFiles(path, command, 'stored')
+    if (command.takesFiles || !isFolder(source.name) || !(await stat(path)).isFile()) return path
+    throw new CodedError(
+      'CONFLICT',
+      `${path} is a single file, which backups include only when the cluster's upgrade is finished`,
+    )
+  }
+
+  async #saveVolume(
+    command: BackupCommandOf<'store-volumes'>,
+    volume: VolumeToStore,
+    reading: Reading,
+    timeMs: number,
+    signal: AbortSignal,
+  ): Promise<TreeSnapshot> {
+    const { source, identity, parentId } = volume
+    const { directory, kind, partsCopy } = reading
+    const path = isFolder(source.name) ? await this.#volumes.directoryOf(source) : undefined
+    const isLinked = path !== undefined && path !== pathOfFolder(source.name)
+    const save = (files: NewSnapshot['source'], form: Pick<VolumeSubject, 'isFile'> = {}): Promise<TreeSnapshot> => {
+      const whole = { ...identity, ...form, ...(isLinked && ({ isLinked } as const)) }
+      return this.#saveTree(command, { identity: whole, parentId, files }, reading, timeMs, signal)
+    }
+    if (path === undefined || !(await stat(path)).isFile())
+      return save(
+        kind === 'copy'
+          ? { directory: dirname(directory), names: [VOLUME_FOLDER] }
+          : await this.#inPlace(directory, partsCopy),
+      )
+    const copy = kind === 'copy' ? directory : partsCopy?.directory
+    const file = copy ? join(copy, SINGLE_FILE) : directory
+    return this.#volumes.withFolder(async (scratch) =>
+      save(await fileSource(file, basename(source.name), scratch), { isFile: true }),
+    )
+  }
+
   async #saveTree(
     command: Storing & { readonly isReplaced?: boolean },
-    { identity, parentId = '' }: Pick<VolumeToStore, 'identity' | 'parentId'>,
-    { directory, size: { sizeBytes, diskBytes, fullBytes, files }, kind, partsCopy }: Reading,
+    {
+      identity,
+      parentId = '',
+      files: source,
+    }: Pick<VolumeToStore, 'identity' | 'parentId'> & { readonly files: NewSnapshot['source'] },
+    { size: { sizeBytes, diskBytes, fullBytes, files }, kind }: Reading,
     timeMs: number,
     signal: AbortSignal,
   ): Promise<TreeSnapshot> {
@@ -238,10 +322,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const snapshot = {
       // `restic restore latest --host VOLUME` must not take a marked snapshot.
       host: lastingMark ? `${identity.name}@${lastingMark}` : identity.name,
-      source:
-        kind === 'copy'
-          ? { directory: dirname(directory), names: [VOLUME_FOLDER] }
-          : await this.#inPlace(directory, partsCopy),
+      source,
       // restic's default parent could be a snapshot that missed an mmap write but has the file's current timestamps.
       parentId: kind === 'unproven' ? parentId : undefined,
       allowsGaps: isMarked,

@@ -2,9 +2,10 @@
 // the tree for its reader. A scan afterwards verifies that the rest has not changed.
 
 import { createHash } from 'node:crypto'
-import { mkdir } from 'node:fs/promises'
+import { mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { StringDecoder } from 'node:string_decoder'
+import { SINGLE_FILE } from './host-folders.ts'
 import { type View, viewArguments } from './mounted-view.ts'
 import { runProgram, startProgram } from './program.ts'
 import { latestWriteMs } from './tree-look.ts'
@@ -59,6 +60,8 @@ export async function prepareCopy({ parts, directory }: PartsCopy): Promise<void
 }
 
 export async function copyParts(from: string, { parts, directory }: PartsCopy, signal: AbortSignal): Promise<void> {
+  if ((await stat(from)).isFile())
+    return void (await runProgram('cp', ['-a', '--', from, join(directory, SINGLE_FILE)], { signal, isLong: true }))
   // A backslash escapes only in a pattern with a wildcard.
   const escaped = (path: string): string => (/[*?[]/.test(path) ? path.replace(/[*?[\\]/g, '\\$&') : path)
   const rsync = [
@@ -166,7 +169,7 @@ async function eachRecord(
   take: (record: string) => void,
 ): Promise<void> {
   // find ends with 1 if a directory disappears while it is read.
-  const { child, ended } = startProgram('find', [`${directory}/`, '-ignore_readdir_race', ...tests], {
+  const { child, ended } = startProgram('find', ['-H', directory, '-ignore_readdir_race', ...tests], {
     signal,
     tolerated: [1],
   })

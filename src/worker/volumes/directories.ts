@@ -67,13 +67,16 @@ export interface TreeSize {
   readonly fullBytes: number
 }
 
-/** @param onEntry called for each file and folder with its ctime and a fingerprint that changes with every write */
+/**
+ * @param directory may be a single file
+ * @param onEntry called for each file and folder with its ctime and a fingerprint that changes with every write
+ */
 export async function measureTree(
   directory: string,
   signal: AbortSignal,
   onEntry?: (entry: string, changedMs: number) => void,
 ): Promise<TreeSize> {
-  const args = [`${directory}/`, '-ignore_readdir_race', '-printf', '%y %s %b %n %i %C@\\n']
+  const args = ['-H', directory, '-ignore_readdir_race', '-printf', '%y %s %b %n %i %C@\\n']
   // find ends with 1 if a directory disappears while it is read.
   const { child, ended } = startProgram('find', args, { signal, tolerated: [1] })
   const size = { files: 0, sizeBytes: 0, diskBytes: 0, fullBytes: 0 }

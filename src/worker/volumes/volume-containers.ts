@@ -36,6 +36,8 @@ export class VolumeContainers {
   readonly #engine: EngineClient
   readonly #clock: Clock
   readonly #log: Log
+  /** The host paths that each container can write to. They never change, and asking the engine again would lengthen a pause. */
+  readonly #paths = new Map<string, readonly string[]>()
 
   constructor({ engine, clock, log }: { readonly engine: EngineClient; readonly clock: Clock; readonly log: Log }) {
     this.#log = log
@@ -241,13 +243,22 @@ export class VolumeContainers {
     const listed: readonly Listed[] = await (names.some(isFolder)
       ? this.#engine.docker().listContainers({ all: true })
       : this.#list(names))
+    if (names.some(isFolder))
+      for (const id of this.#paths.keys()) if (!listed.some(({ Id }) => Id === id)) this.#paths.delete(id)
     const writers: Listed[] = []
     for (const container of listed) {
       const written = container.Mounts.filter(({ RW }) => RW)
-      const sources = written.flatMap(({ Name, Source }) => (Name ? [] : (Source ?? [])))
+      const sources = names.some(isFolder) ? await this.#writtenPaths(container) : []
       if (written.some(({ Name = '' }) => names.includes(Name)) || (await isInFolders(sources))) writers.push(container)
     }
     return writers
+  }
+
+  async #writtenPaths({ Id, Mounts }: Listed): Promise<readonly string[]> {
+    const written = Mounts.filter(({ RW }) => RW)
+    const paths = this.#paths.get(Id) ?? (await Promise.all(written.map((mount) => this.#hostPathOf(mount))))
+    this.#paths.set(Id, paths)
+    return paths.filter(isFolder)
   }
 
   #list(names: readonly string[]): Promise<readonly Listed[]> {

@@ -7,13 +7,14 @@ import { bytesSize } from '../../../lib/go-text/units.ts'
 
 /** One indented line for each folder. */
 export function folderLines(folders: readonly FolderJson[]): readonly string[] {
-  return folders.map((folder) => `  ${folder.Node}/${folder.Name} of ${folder.Services.join(', ')}: ${sizeText(folder)}`)
+  return folders.map(
+    (folder) => `  ${folder.Node}/${folder.Name} of ${folder.Services.join(', ')}: ${sizeText(folder)}`,
+  )
 }
 
 function sizeText({ SizeBytes, IsLowerBound, NeedsChoice }: FolderJson): string {
   const { label } = BACKUPS.binds
-  if (NeedsChoice)
-    return `more than ${bytesSize(MAX_DEFAULT_BYTES)}, so runs fail until you choose with ${label}=true or ${label}=false`
   if (SizeBytes === undefined) return 'its node has not told its size'
-  return `${IsLowerBound ? 'at least ' : ''}${bytesSize(SizeBytes)}`
+  const choice = `; above ${bytesSize(MAX_DEFAULT_BYTES)}, runs fail until you choose with ${label}=true or ${label}=false`
+  return `${IsLowerBound ? 'at least ' : ''}${bytesSize(SizeBytes)}${NeedsChoice ? choice : ''}`
 }

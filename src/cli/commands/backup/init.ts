@@ -3,11 +3,13 @@
 import type { NodeProblemJson, RepositoryJson, RepositoryRequest } from '../../../api/backups/json.ts'
 import { backendOf } from '../../../api/backups/repository-access.ts'
 import { newStateKeys } from '../../../api/backups/state-keys.ts'
+import { BACKUPS } from '../../../api/settings/backups.ts'
 import type { Command, Context } from '../../command.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { WHICH_BACKUP } from '../which-backup.ts'
 import { askBackups } from './ask-backups.ts'
+import { folderLines } from './folder-lines.ts'
 import { leftOutText } from './left-out-text.ts'
 import { REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
 
@@ -15,13 +17,18 @@ async function init(context: Context, flags: Flags, [address = '']: readonly str
   const Access = await readRepositoryFlags(context, flags, address, true)
   const body: RepositoryRequest = { Access, Keys: await newStateKeys(Access.password) }
   const answer = await askBackups<RepositoryJson>(context, 'POST', 'repository', { body })
-  const { Address, IsNew, NextRunAt, HasOtherPassword, Problems, LeftOut } = answer
+  const { Address, IsNew, NextRunAt, HasOtherPassword, Problems, LeftOut, Folders = [] } = answer
   const next = NextRunAt ? `The next backup is at ${NextRunAt.slice(0, 19)}Z` : 'No backup is scheduled'
   context.stdout.write(
     context.pasteable(`${IsNew ? 'Created the' : 'Opened the existing'} repository ${Address}.
 Keep the password and the store's credentials outside the cluster: a recovery needs them.
 ${next}; "${PROGRAM} backup run" makes one now.\n`),
   )
+  if (Folders.length > 0)
+    context.stdout.write(
+      `Besides the volumes, backups include these folders and files; a service's label ${BACKUPS.binds.label}=false leaves its own out:
+${folderLines(Folders).join('\n')}\n`,
+    )
   context.stderr.write(leftOutText(LeftOut))
   if (HasOtherPassword)
     context.stderr.write(

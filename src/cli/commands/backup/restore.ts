@@ -65,7 +65,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   if (flags.on('partial')) stdout.write(`Each file that could not be read in full ends with "${DAMAGED_SUFFIX}".\n`)
 }
 
-/** Shows the plan before anything changes. At a terminal, asks for confirmation if it restores more volumes than the user named. */
+/** Shows the plan before anything changes. At a terminal, asks for confirmation if it restores more than the user named. */
 async function begin(context: Context, flags: Flags, request: RestoreRequest): Promise<RestoreJson> {
   const { stdin, stdout, clock } = context
   const send = (more: RestoreRequest): Promise<RestoreJson> =>
@@ -75,13 +75,23 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
   const shown = linesOf(plan, nowMs)
   for (const line of shown) stdout.write(context.pasteable(`${line}\n`))
   if (plan.State !== 'planned') return plan
-  const unnamed = plan.Unnamed.join(', ')
+  const { Folders = [] } = plan
+  const unnamed = plan.Unnamed.filter((name) => !Folders.includes(name)).join(', ')
   if (unnamed) stdout.write(`This also restores ${unnamed}; --only restores ${request.Name} alone.\n`)
+  const folders = Folders.join(', ')
+  if (folders)
+    stdout.write(
+      `This replaces ${folders}, which programs of the host may use too; --only restores the volumes alone.\n`,
+    )
   if (flags.on('dry-run')) return plan
-  const asks = unnamed && stdin.isTTY && stdout.isTTY && !flags.on('yes')
-  if (asks && !(await confirm(context, `Restore all ${plan.Volumes.length} volumes? [y/N] `)))
-    throw new CliError('Nothing was restored.')
-  const begun = await send(asks ? { Agreed: plan.Volumes.map(({ Snapshot }) => Snapshot) } : {})
+  const asks = (unnamed || folders) && stdin.isTTY && stdout.isTTY && !flags.on('yes')
+  if (folders && !asks && !flags.on('yes'))
+    throw new CliError(`Nothing was restored. Without a terminal, add --yes to replace ${folders}.`)
+  const question = folders
+    ? `Restore all of this, and replace ${folders}?`
+    : `Restore all ${plan.Volumes.length} volumes?`
+  if (asks && !(await confirm(context, `${question} [y/N] `))) throw new CliError('Nothing was restored.')
+  const begun = await send(asks || folders ? { Agreed: plan.Volumes.map(({ Snapshot }) => Snapshot) } : {})
   // A run may have ended since the plan.
   for (const line of linesOf(begun, nowMs)) if (!shown.includes(line)) stdout.write(context.pasteable(`${line}\n`))
   return begun
@@ -101,7 +111,7 @@ function keptText(volume: VolumeJson): string {
   if (ReplacedSnapshot)
     return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${listedReference(volume)} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
   if (Replaced && isFolder(Name))
-    return ` Its former contents are kept in ${Replaced.Name}: to go back, scale its services to 0, and exchange the two folders.`
+    return ` Its former contents are kept in ${Replaced.Name}: to go back, scale its services to 0, and exchange the two.`
   if (!KeptAs && Replaced && !isKeptOnItsNode(volume))
     return ` If node ${Replaced.NodeReference ?? Replaced.Node} returns, it keeps the former data as ${Replaced.Name}.`
   const kept = KeptAs ?? (Replaced && listedReference(Replaced))
@@ -226,12 +236,21 @@ export const restoreCommand: Command = {
       type: switchType,
       help: 'Restore again what was restored from the same snapshot within the last hour',
     },
-    { name: 'only', type: switchType, help: 'Leave out the volumes that were read together with the named one' },
+    {
+      name: 'only',
+      type: switchType,
+      help: 'Leave out the volumes that were read together with the named one, and folders without a label',
+    },
     { name: 'partial', type: switchType, help: 'Take what is readable of a damaged snapshot' },
     { name: 'stack', type: switchType, help: 'Restore the stack, if a volume has the same name' },
     { name: 'stop', type: switchType, help: 'Stop the restore that is under way' },
     { name: 'to', type: textType, help: 'Restore into a new volume of this name' },
-    { name: 'yes', short: 'y', type: switchType, help: 'Do not ask before more volumes are set back than were named' },
+    {
+      name: 'yes',
+      short: 'y',
+      type: switchType,
+      help: "Do not ask before a node's folder is replaced, or more volumes than were named",
+    },
   ],
   operands: { min: 1, max: 1 },
   completeOperand: 'stack',

@@ -8,7 +8,6 @@ import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
-import { BACKUPS } from '../../../api/settings/backups.ts'
 import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
@@ -16,7 +15,7 @@ import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
-import { chooseSnapshots, isNamed, labelOf, type Wanted } from '../../backups/choose-snapshots.ts'
+import { type Choice, chooseSnapshots, isNamed, labelOf, type Wanted } from '../../backups/choose-snapshots.ts'
 import { halfDoneNotes } from '../../backups/half-done-migration.ts'
 import { listWithRelatives } from '../../backups/list-snapshots.ts'
 import { type Match, stacksOf, type VolumeSnapshot } from '../../backups/match-snapshots.ts'
@@ -35,17 +34,18 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isDown } from '../../tasks/slots.ts'
-import { folderObstacle, isStoredFolder, storedFolders } from '../../tasks/stored-folders.ts'
 import { newVolume, updated } from '../../volumes/claims/binding.ts'
 import { isContested } from '../../volumes/records/lines.ts'
 import { nodeName, volumeReference } from '../../volumes/records/volume-texts.ts'
 import { isLost } from '../../volumes/records/volume-users.ts'
+import { formOf, pathObstacle } from '../../volumes/restores/folder-targets.ts'
 import { downloadObstacle } from '../../volumes/restores/restore-places.ts'
 import { cancelRestore, isInstalling, isRestoring, restoredWith } from '../../volumes/restores/restores.ts'
 import { newestReplacedId, stoppedRestoreAdvice } from '../../volumes/restores/stopped-restore.ts'
 import type { ControlContext } from '../context.ts'
 import { type MaintenanceContext, surveyAll } from '../volumes/volume-maintenance.ts'
 import { beingRestored } from '../volumes/volumes.ts'
+import { diskNote, requireAgreement, requireReader, requireRestorable } from './folder-restores.ts'
 import { mayReadSnapshot } from './snapshot-rights.ts'
 import { otherSnapshotsJson } from './snapshots.ts'
 
@@ -59,7 +59,7 @@ interface Plan {
   readonly state: RestoreJson['State']
   /** each with the volume that gets the snapshot; `volume` is undefined if it has to be created */
   readonly matches: readonly Match[]
-  readonly unnamed: readonly Match[]
+  readonly choice: Choice
   readonly changes: readonly Change[]
   readonly notes: readonly string[]
 }
@@ -124,8 +124,12 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
     }
   })
   const State = request.DryRun && plan.state === 'begun' ? 'planned' : plan.state
-  const Unnamed = plan.unnamed.map((match) => labelOf(view, match))
-  return { State, Volumes, Unnamed, Notes: redactedAnswer(context.view, plan.notes) }
+  const { unnamed, folders } = plan.choice
+  // A client of 0.9.0 asks its user only about `Unnamed`.
+  const Unnamed = [...new Set([...unnamed, ...folders])].map((match) => labelOf(view, match))
+  const Folders = folders.map((match) => labelOf(view, match))
+  const Notes = redactedAnswer(context.view, plan.notes)
+  return { State, Volumes, Unnamed, ...(Folders.length > 0 && { Folders }), Notes }
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT */
@@ -219,14 +223,13 @@ function planRestore(
   context: ControlContext,
   listed: readonly Snapshot[],
   wanted: Wanted,
-  { To = '', Force, Agreed, Partial }: RestoreRequest,
+  { To = '', Force, Agreed, Partial, DryRun }: RestoreRequest,
   gaps: Gaps,
 ): Plan {
   const { view, clock, objectId, rights = ADMIN } = context
   const all = listed.filter((snapshot) => snapshot.kind === 'volume')
   const readable = all.filter((snapshot) => mayReadSnapshot(rights, snapshot))
   const choice = chooseSnapshots(view, readable, wanted, (volume) => isVisible(view, rights, volume))
-  const { unnamed } = choice
   if (Agreed && choice.matches.some(({ snapshot }) => !Agreed.includes(snapshot.id)))
     throw new CodedError(
       'CONFLICT',
@@ -234,7 +237,9 @@ function planRestore(
     )
   const ofTargets = To
     ? []
-    : choice.matches.flatMap((match) => [newerDataNote(view, match), migrationNote(view, match)].flat())
+    : choice.matches.flatMap((match) =>
+        [newerDataNote(view, match), migrationNote(view, match), diskNote(view, match)].flat(),
+      )
   const ofGaps = wanted.idPrefix === '' ? gapNotes(view, choice.matches, gaps) : []
   const ofMigrations = wanted.cluster
     ? []
@@ -249,10 +254,12 @@ function planRestore(
     throw refusal(
       `${wanted.name} has ${choice.matches.length} volumes, and a restore takes ${MAX_VOLUMES}: name each volume`,
     )
-  if (To) requireOwnName(view, rights, choice.matches[0]!.snapshot, To)
-  else {
+  if (To) {
+    requireReader(rights, choice.matches[0]!)
+    requireOwnName(view, rights, choice.matches[0]!.snapshot, To)
+  } else {
     requireOwn(view, rights, all, choice.matches)
-    for (const match of choice.matches) if (isFolder(match.snapshot.name)) requireStoredFolder(view, rights, match)
+    for (const match of choice.matches) if (isFolder(match.snapshot.name)) requireRestorable(view, rights, match)
   }
   const matches = To
     ? choice.matches.map(({ snapshot }) => ({ snapshot, volume: besideVolume(view, snapshot, To) }))
@@ -266,9 +273,10 @@ function planRestore(
     const isRecent = ageMs(parseTime(restored.at), clock.wallMs()) < REPEATED_WITHIN_MS
     return !Force && isRecent && restored.stamp === volume.stamp && !isLost(view, volume)
   }
-  if (matches.every(isDone)) return { state: 'done', matches, unnamed, changes: [], notes }
+  if (matches.every(isDone)) return { state: 'done', matches, choice, changes: [], notes }
   if (matches.some(isRunning) && matches.every((match) => isRunning(match) || isDone(match)))
-    return { state: 'running', matches: matches.filter(isRunning), unnamed, changes: [], notes }
+    return { state: 'running', matches: matches.filter(isRunning), choice, changes: [], notes }
+  if (!DryRun && !Agreed) requireAgreement(view, choice.folders)
   const changes = matches.map(({ snapshot, volume }, at): Change => {
     const restore: VolumeRestore = {
       id: objectId,
@@ -277,14 +285,15 @@ function planRestore(
       requestedAt: formatTime(clock.wallMs()),
       sizeBytes: snapshot.sizeBytes,
       ...(Partial && { isPartial: true }),
+      ...(!To && formOf(snapshot)),
       toNodeId: volume && !isLost(view, volume) ? volume.nodeId : '',
     }
     if (!volume) return { kind: 'create', object: absentVolume(context, choice.matches[at]!, restore, To) }
-    const obstacle = redactNames(view, rights, obstacleOf(view, volume))
+    const obstacle = redactNames(view, rights, obstacleOf(view, volume, restore))
     if (obstacle) throw new CodedError('CONFLICT', `cannot restore ${volumeReference(view, volume)}: ${obstacle}`)
     return updated(volume, { restore, problem: undefined })
   })
-  return { state: 'begun', matches, unnamed, changes, notes }
+  return { state: 'begun', matches, choice, changes, notes }
 }
 
 /** Warns that the data is older than a migration, which the stack's services may rely on. */
@@ -313,23 +322,6 @@ function requireOwn(view: StoreView, rights: Rights, all: readonly VolumeSnapsho
     )
 }
 
-/** Any node can write a snapshot with any path, so only a service's label makes a folder the target of a restore. */
-function requireStoredFolder(view: StoreView, rights: Rights, { snapshot, volume }: Match): void {
-  const { name, service, slot } = snapshot
-  if (rights.role !== 'admin')
-    throw new CodedError(
-      'FORBIDDEN',
-      `only an admin may restore the folder ${name} of a node (rule bind-mount): --to restores it into a volume, and --only restores a volume without it`,
-      { details: { rule: 'bind-mount' } },
-    )
-  if (volume ? isStoredFolder(view, volume) : storedFolders(view.byName('service', service), slot).includes(name))
-    return
-  throw new CodedError(
-    'CONFLICT',
-    `no service has the folder ${name} backed up now: deploy one that writes to it with the label ${BACKUPS.binds.label}, or restore it into a volume with --to`,
-  )
-}
-
 function sharedRefusal(subject: string, action: string): CodedError {
   const message = `${subject} data from outside its stack (rule foreign-volume). Only an admin may ${action}`
   return new CodedError('FORBIDDEN', message, { details: { rule: 'foreign-volume' } })
@@ -356,7 +348,7 @@ function isCancelled({ restore, presence }: Volume): boolean {
 }
 
 /** Why the volume cannot be restored now; empty if it can. */
-function obstacleOf(view: StoreView, volume: Volume): string {
+function obstacleOf(view: StoreView, volume: Volume, wanted: VolumeRestore): string {
   const { nodeId, spec, storage, move, restore } = volume
   if (restore) return beingRestored(volume)
   if (move) return 'it is being moved: wait, or end that with `swarmctl volume move --stop`'
@@ -365,7 +357,7 @@ function obstacleOf(view: StoreView, volume: Volume): string {
     return 'other data may be newer: see `swarmctl volume check`, and choose with `swarmctl volume use` first'
   const obstacle = isLost(view, volume)
     ? ''
-    : downloadObstacle(view, nodeId) || folderObstacle(view.get('node', nodeId), spec.Name)
+    : downloadObstacle(view, nodeId) || pathObstacle(view.get('node', nodeId), spec.Name, wanted)
   return obstacle && `node ${nodeName(view, nodeId)} cannot download it: ${obstacle}`
 }
 

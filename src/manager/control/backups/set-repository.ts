@@ -10,6 +10,7 @@ import {
   shownAddress,
 } from '../../../api/backups/repository-access.ts'
 import { isStateKeys } from '../../../api/backups/state-keys.ts'
+import { hasFeature } from '../../../api/feature-levels.ts'
 import type { Repository } from '../../../api/objects.ts'
 import { BACKUPS } from '../../../api/settings/backups.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
@@ -29,6 +30,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import { updateTo } from '../../store/types.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import type { MaintenanceContext } from '../volumes/volume-maintenance.ts'
+import { surveyFolders } from './folders.ts'
 
 const PROBE_WITHIN_MS = 60_000
 const PASSWORD_BYTES = 32
@@ -72,6 +74,7 @@ export async function setRepository(
     }
     return [current ? updateTo(object) : { kind: 'create', object }]
   })
+  const [Problems, Folders] = await Promise.all([probeAll(context, access), surveyFolders(context)])
   const nextMs = scheduledMs(view, requireRepository(view), clock.wallMs())
   return {
     ID: access.id,
@@ -79,7 +82,8 @@ export async function setRepository(
     IsNew: isNew,
     ...(hasOtherPassword && { HasOtherPassword: true }),
     ...(nextMs !== undefined && { NextRunAt: formatTime(nextMs) }),
-    Problems: await probeAll(context, access),
+    Problems,
+    Folders: hasFeature(view.cluster(), 'folderBackups') ? Folders : Folders.filter(({ ByDefault }) => !ByDefault),
     LeftOut: leftOut(view, await findAnonymousData({ ...context, repository: requireRepository(view) })),
   }
 }

@@ -19,6 +19,7 @@ import { historyOf } from '../records/history.ts'
 import { nodeName } from '../records/volume-texts.ts'
 import { lineageOf } from '../records/volume-users.ts'
 import type { Surveyor, VolumeLoopOptions } from '../survey/surveyor.ts'
+import { comesWithOuter, keptPlace, lacksDisk, outerFirst, outerFolder } from './folder-targets.ts'
 import { dataOf, replaceable, storeReplaced } from './restore-in-place.ts'
 import { completeRestore, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
 
@@ -134,7 +135,7 @@ async function download(
     sizeBytes,
     id: downloadId(id, restore),
     generation: DOWNLOAD_GENERATION,
-    ...(isFolder(spec.Name) ? { folder: spec.Name } : room),
+    ...(isFolder(spec.Name) ? { folder: spec.Name, ...(restore.isFile && { isFile: true }) } : room),
   }
   const attempt = (more: { readonly isPartial?: true }): Promise<Download> =>
     new BackupCommands(commands, toNodeId, signal).download({ ...fields, ...more }, ({ bytes, percent }) =>
@@ -162,7 +163,9 @@ async function check(job: RestoreJob, context: RestoreContext): Promise<void> {
 /** Returns the names of the folders that exist. A node's inventory does not list folders. */
 async function checkFolders({ nodeId, volumes }: RestoreJob, context: RestoreContext): Promise<readonly string[]> {
   const found: string[] = []
-  for (const { id, spec } of volumes.filter((volume) => isFolder(volume.spec.Name))) {
+  const node = context.view.get('node', nodeId)
+  // A node reads no folder whose disk is missing, but a restore is how its data comes to a new disk.
+  for (const { id, spec } of volumes.filter(({ spec: { Name } }) => isFolder(Name) && !lacksDisk(node, Name))) {
     try {
       await freeze(nodeId, [{ id, name: spec.Name, stamp: '' }], context)
       found.push(spec.Name)
@@ -187,10 +190,14 @@ async function freeze(
 }
 
 async function install(job: RestoreJob, generation: number, context: RestoreContext): Promise<void> {
-  const { view, clock, random, log } = context
+  const { view, commands, clock, random, log, signal } = context
   const { id: stamp } = job.volumes[0].move as VolumeMove
   const lineages = new Map<string, Lineage | undefined>()
-  for (const volume of job.volumes) {
+  // The download of an inner folder lies in the outer one, and would stay among its former contents.
+  for (const { id, restore } of job.volumes.filter((volume) => outerFolder(volume, job.volumes)))
+    await commands.call(job.nodeId, { kind: 'drop', id: downloadId(id, restore) }, signal)
+  for (const volume of outerFirst(job.volumes)) {
+    if (comesWithOuter(volume, job.volumes)) continue
     const lineage = await installOne(volume, stamp, context).catch(async (error: unknown) => {
       if (errorCode(error) !== 'COPY_MISSING') throw error
       await download(volume, volume.restore.replacedId ? { deletes: dataOf(volume) } : {}, context)
@@ -203,7 +210,7 @@ async function install(job: RestoreJob, generation: number, context: RestoreCont
       completeRestore(
         view,
         volume,
-        { stamp, lineage: lineages.get(volume.id), generation },
+        { stamp, lineage: lineages.get(volume.id), generation, keptAs: keptPlace(volume, job.volumes) },
         { nowMs: clock.wallMs(), random },
       ),
     ),

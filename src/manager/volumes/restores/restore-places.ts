@@ -9,13 +9,13 @@ import { rankNodes } from '../../scheduler/rank-nodes.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
-import { folderObstacle } from '../../tasks/stored-folders.ts'
 import { neededVolumes } from '../claims/needed-volumes.ts'
 import { bySeniority } from '../claims/seniority.ts'
 import { movingGroup, suitsAll } from '../moves/moving-group.ts'
 import { arrivingTasks, receiverObstacle, tasksObstacle } from '../moves/targets.ts'
 import { nodeName } from '../records/volume-texts.ts'
-import { closedNodes, groupOf, isInService, isLost, tasksMounting } from '../records/volume-users.ts'
+import { closedNodes, groupOf, isInService, isLost, tasksMounting, type VolumeGroup } from '../records/volume-users.ts'
+import { outerFolder, pathObstacle } from './folder-targets.ts'
 import { isRestoring, type Restoring } from './restores.ts'
 
 const MAX_REFUSALS = 3
@@ -78,7 +78,7 @@ export function isMisplaced(view: StoreView, volume: Restoring): boolean {
 /** @param volume its restore has no node yet */
 export function placeRestore(view: StoreView, volume: Restoring): RestorePlace {
   if (!isLost(view, volume)) return { kind: 'node', nodeId: volume.nodeId, volumes: [volume] }
-  const moving = movingGroup(view, groupOf(view, volume))
+  const moving = movingGroup(view, withNestedFolders(view, volume))
   const others = moving.volumes
     .filter(isRestoring)
     .filter((other) => other.id !== volume.id && other.restore.toNodeId === '' && isLost(view, other))
@@ -99,6 +99,17 @@ export function placeRestore(view: StoreView, volume: Restoring): RestorePlace {
     .slice(0, MAX_REFUSALS)
     .map(({ id, obstacle }) => `${nodeName(view, id)}: ${obstacle || `not all of ${services} can run there`}`)
   return { kind: 'none', reason: refusals.sort(compareText).join('; ') }
+}
+
+/** Services that have shared files through a folder and its subfolder do so again. */
+function withNestedFolders(view: StoreView, volume: Restoring): VolumeGroup {
+  const waiting = view.volumesOfNode(volume.nodeId).filter(isUnplaced)
+  const found = new Set(groupOf(view, volume))
+  for (const one of found) {
+    const nested = waiting.filter((other) => outerFolder(one, [other]) ?? outerFolder<Volume>(other, [one]))
+    for (const other of nested.flatMap((folder) => groupOf(view, folder))) found.add(other)
+  }
+  return [...found] as [Volume, ...Volume[]]
 }
 
 /** All nodes, the best first. */
@@ -145,9 +156,9 @@ function obstacleOn(
 }
 
 /** A restore replaces only its own volume, so another node must have nothing under the name. */
-function nameObstacle(view: StoreView, volume: Volume, nodeId: string): string {
+function nameObstacle(view: StoreView, volume: Restoring, nodeId: string): string {
   const { id, spec, leftBehind, guest, slots } = volume
-  const ofFolder = folderObstacle(view.get('node', nodeId), spec.Name)
+  const ofFolder = pathObstacle(view.get('node', nodeId), spec.Name, volume.restore)
   if (ofFolder) return ofFolder
   const others = view.volumesNamed(spec.Name).filter((other) => other.id !== id)
   if (

@@ -25,7 +25,10 @@ export function isRestoring(volume: Volume): volume is Restoring {
 /** Makes the tasks of a lost volume wait for a snapshot. The leader chooses the node (restore-places.ts). */
 export function withRestore(
   volume: Volume,
-  restore: Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'requestedAt' | 'sizeBytes' | 'preferredNodeId'>,
+  restore: Pick<
+    VolumeRestore,
+    'id' | 'snapshotId' | 'takenAt' | 'requestedAt' | 'sizeBytes' | 'preferredNodeId' | 'isFile' | 'isLinked'
+  >,
 ): Volume {
   return { ...volume, move: undefined, problem: undefined, restore: { ...restore, toNodeId: '', isForLoss: true } }
 }
@@ -112,16 +115,20 @@ export function failRestore(
 export function completeRestore(
   view: StoreView,
   volume: Restoring,
-  installed: { readonly stamp: string; readonly lineage: Lineage | undefined; readonly generation: number },
+  installed: {
+    readonly stamp: string
+    readonly lineage: Lineage | undefined
+    readonly generation: number
+    readonly keptAs: string
+  },
   { nowMs, random }: ReconcileContext,
 ): Transaction {
   const { nodeId, restore, leftBehind } = volume
   const { id, snapshotId, takenAt, toNodeId, replacedId } = restore
   // Nodes report no folders, and write nothing beside them.
   const isReported = !isFolder(volume.spec.Name)
-  const { generation } = installed
+  const { generation, keptAs } = installed
   const { stamp, lineage } = isReported ? installed : { stamp: '', lineage: undefined }
-  const keptAs = replacedName(volume)
   const hasMoved = toNodeId !== nodeId
   // An empty stamp would match whatever the node has under the name.
   const left = hasMoved && volume.stamp !== '' ? [{ nodeId, stamp: volume.stamp, keepAs: keptAs }] : []

@@ -3,6 +3,7 @@
 import type { PasswordRequest } from '../../../../api/backups/json.ts'
 import { flag, object } from '../../../../api/validation/decode.ts'
 import { changePassword, passwordJson } from '../../../../manager/control/backups/change-password.ts'
+import { foldersJson } from '../../../../manager/control/backups/folders.ts'
 import { requestRun, runsJson } from '../../../../manager/control/backups/runs.ts'
 import { removeRepository, setRepository } from '../../../../manager/control/backups/set-repository.ts'
 import { snapshotsJson } from '../../../../manager/control/backups/snapshots.ts'
@@ -56,6 +57,17 @@ export function repositoryRoutes(server: ServerContext<VolumeAccess>): readonly 
         answer: 'NodeProblemJson[]',
       },
       async (call, state) => sendJson(call, 200, await removeRepository(maintenanceOf(server, state, call))),
+    ),
+    leaderRoute(
+      'GET',
+      '/swarmd/backups/folders',
+      {
+        ...FOR_ADMINS,
+        isSlow: true,
+        purpose: 'Measures the folders and files of nodes that backups include, or will include after an upgrade.',
+        answer: 'FolderJson[]',
+      },
+      async (call, state) => sendJson(call, 200, await foldersJson(maintenanceOf(server, state, call))),
     ),
     leaderRoute(
       'GET',
