@@ -1,5 +1,6 @@
-// Measures volumes, and checks that what was measured is right: a move of 1 GiB beside rsync over ssh between the same workers, the pause
-// of a copy while 1 % of the data keeps changing, a sparse file beside an empty one, and the cost of 10,000 records.
+// Measures volumes, and checks that what was measured is right: the move of a volume and of a folder of 1 GiB beside rsync over ssh between
+// the same workers, the pause of a copy while 1 % of the data keeps changing, a sparse file beside an empty one, and the cost of 10,000
+// records.
 //   node build/bench/volumes.js
 
 import { mkdirSync, readFileSync } from 'node:fs'
@@ -10,6 +11,7 @@ import type { LabHost } from '../lab/lab-host.ts'
 import { freshCluster } from '../test/e2e/support/fresh-cluster.ts'
 import { startSshServer } from '../test/e2e/support/ssh-server.ts'
 import { bytesInto, shell, useXfs, VolumeLab, volumeDirectory } from '../test/e2e/support/volume-lab.ts'
+import { HostDisks } from '../test/soak/volumes/host-disks.ts'
 
 const RUNS = 3
 const MOVE_MIB = Number(process.env.MOVE_MIB ?? 1024)
@@ -60,6 +62,42 @@ t.test('a move beside rsync', { ...LONG }, async (t) => {
   await server.stop()
   t.comment(`move ${ours} ms, rsync ${theirs} ms: ${(median(ours) / median(theirs)).toFixed(2)}×`)
   t.ok(Math.max(...carried) < 2 ** 20, `the leader has received ${carried} bytes`)
+})
+
+t.test('a folder beside a volume and rsync', { ...LONG }, async (t) => {
+  const disks = new HostDisks(t)
+  for (const host of [n2, n3]) await disks.mount(host)
+  const [path, keys] = [join(disks.srv, 'big'), join(n3.paths.dir, 'folder-ssh')]
+  mkdirSync(keys)
+  const server = await startSshServer({ server: n2, client: n3, folder: keys, environment: {} })
+  const times = { folder: [] as number[], volume: [] as number[], rsync: [] as number[] }
+  // The cluster knows a folder only through a service, so the volume gets one too. Both times include its stop and start.
+  const timeMove = async (name: string, mount: string): Promise<number> => {
+    const flags = '--quiet --no-resolve-image -l io.swarmctl.pull-policy=never --init --update-monitor 1s'
+    await lab.swarmctl('node update --availability pause n1 n3')
+    await lab.swarmctl(`service create ${flags} --name user --mount ${mount},dst=/data busybox sleep 9999`)
+    await lab.swarmctl('node update --availability active n1 n3')
+    await lab.until('the cluster knows it', () => lab.swarmctl(`volume inspect n2/${name}`))
+    const tookMs = await timeMs(() => lab.swarmctl(`volume move n2/${name} n3`))
+    await cluster.reset('user')
+    return tookMs
+  }
+  for (let run = 0; run < RUNS; run++) {
+    await fill(n2, 'big', 64, MOVE_MIB)
+    await shell(n2, `cp -a ${volumeDirectory(n2, 'big')} ${path}; sync -f ${path}`)
+    const copy = join(disks.srv, 'copy')
+    const rsync = `rsync -aHAXS -e 'ssh -p ${server.port}' ${n2.address}:${path}/ ${copy}; sync -f ${copy}`
+    times.rsync.push(await timeMs(() => shell(n3, rsync)))
+    times.volume.push(await timeMove('big', 'src=big'))
+    times.folder.push(await timeMove(path, `type=bind,src=${path}`))
+    t.equal(await shell(n3, `diff -r ${copy} ${path}; diff -r ${copy} ${volumeDirectory(n3, 'big')}`), '')
+    await lab.volume(/^big\.moved/)
+    await lab.swarmctl(`volume rm big n3/${path}`)
+    await lab.swarmctl('volume prune --force')
+    for (const host of [n2, n3]) await shell(host, `rm -r ${disks.srv}/*`)
+  }
+  await server.stop()
+  for (const [what, all] of Object.entries(times)) t.comment(`${what}: ${median(all)} ms (${all})`)
 })
 
 t.test('a sparse file beside an empty one', { ...LONG }, async (t) => {
