@@ -209,6 +209,7 @@ lab_programs() {
   if [ "${1-}" = --tests ]; then
     need getfacl acl
     need getfattr attr
+    need mkfs.btrfs btrfs-progs
     need mkfs.xfs xfsprogs
     need pgrep procps
     need ping iputils-ping

@@ -13,7 +13,7 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { isNetworkType } from '../docker/bind-probe.ts'
 import { orIfAbsent } from '../volumes/directories.ts'
 import { runProgram } from '../volumes/program.ts'
-import type { DiskAccess, FolderLook } from './disk-access.ts'
+import type { DiskAccess, FileSystem, FolderLook } from './disk-access.ts'
 import { fileSystemOf, hasDevice } from './file-system.ts'
 
 /** Opens anything without reading it, also a socket or a pipe (open(2)). Node has no name for the flag. */
@@ -30,10 +30,8 @@ interface Place {
 }
 
 interface Known {
-  /** changes with the mount and with the folder, because the kernel uses the id of a mount again */
   readonly key: string
-  readonly uuid: string
-  readonly isNetwork: boolean
+  readonly fileSystem: FileSystem
 }
 
 export class DiskProbe implements DiskAccess {
@@ -61,21 +59,22 @@ export class DiskProbe implements DiskAccess {
   async lookAt(path: string, hadData: boolean): Promise<FolderLook> {
     const before = await this.#mounts()
     const isNetwork =
-      this.#known.get(path)?.isNetwork || before.some(({ type, point }) => isNetworkType(type) && isWithin(path, point))
+      this.#known.get(path)?.fileSystem.kind === 'network' ||
+      before.some(({ type, point }) => isNetworkType(type) && isWithin(path, point))
     const place = await this.#queues[isNetwork ? 'network' : 'local'].run(() => placeOf(path).catch(() => undefined))
     if (!place) return 'failing'
-    const { hasData, mountId, stats } = place
-    // The table is read again, because the look may have waited for its turn, or caused an automount.
-    const mount = (await this.#mounts()).find(({ id }) => id === mountId)
-    if (!mount) return 'failing'
-    const key = JSON.stringify([mount, `${stats.dev} ${stats.ino} ${stats.birthtimeNs}`])
+    const { hasData, mountId } = place
     const known = this.#known.get(path)
-    const isCurrent = known?.key === key && (hasData || !hadData)
-    const uuid = isCurrent ? known.uuid : await this.#queues.devices.run(() => this.#uuidOf(mount))
+    if (known?.key === keyOf(place, before) && (hasData || !hadData)) return { hasData, fileSystem: known.fileSystem }
+    // The table is read again, because the look may have waited for its turn, or caused an automount.
+    const mounts = await this.#mounts()
+    const mount = mounts.find(({ id }) => id === mountId)
+    const uuid = mount && (await this.#queues.devices.run(() => this.#uuidOf(mount)))
+    if (!mount || uuid === undefined) return 'failing'
+    const fileSystem = fileSystemOf(mount, uuid)
     if (this.#known.size > 2 * MAX_BIND_SOURCES) this.#known.clear()
-    if (uuid === undefined) return 'failing'
-    this.#known.set(path, { key, uuid, isNetwork: isNetworkType(mount.type) })
-    return { hasData, fileSystem: fileSystemOf(mount, uuid) }
+    this.#known.set(path, { key: keyOf(place, mounts), fileSystem })
+    return { hasData, fileSystem }
   }
 
   /** Looks at the same time share one reading, because each container makes the table longer. */
@@ -97,6 +96,11 @@ export class DiskProbe implements DiskAccess {
       )
     return (await withinTime(this.#clock, UUID_WITHIN_MS, undefined, read))?.trim()
   }
+}
+
+/** Changes with the mount and with the folder, because the kernel uses the id of a mount again. */
+function keyOf({ mountId, stats }: Place, mounts: readonly Mount[]): string {
+  return JSON.stringify([mounts.find(({ id }) => id === mountId), `${stats.dev} ${stats.ino} ${stats.birthtimeNs}`])
 }
 
 /** Contents and mount come from one descriptor, so that they belong together even if somebody mounts the disk meanwhile. */

@@ -3,6 +3,7 @@
 
 import type { DiskWaits } from '../../api/messages/dispatcher.ts'
 import { bindSources, EMPTY_FOLDER, isWithin, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
+import { dataFolders } from '../../api/mounts/data-folders.ts'
 import type { Task } from '../../api/objects.ts'
 import type { NodeDescription } from '../../api/spec.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
@@ -79,11 +80,10 @@ export class FolderDisks {
     return this.#waits !== undefined && !this.#waits.exceptServices.some(isExcepted)
   }
 
-  /** The folders to look at for the task: those that it writes to, and the recorded ones that it would read. */
+  /** The folders to look at for the task: those with its data, and the recorded ones that it would read. */
   foldersOf(task: Task): readonly string[] {
-    const sources = bindSources(task)
-    const written = sources.flatMap(({ path, holdsData }) => (holdsData ? path : []))
-    return [...new Set([...written, ...this.#recordsAround(sources.map(({ path }) => path))])]
+    const written = dataFolders(task).map(({ path }) => path)
+    return [...new Set([...written, ...this.#recordsAround(bindSources(task).map(({ path }) => path))])]
   }
 
   hasRecord(path: string): boolean {
