@@ -241,6 +241,11 @@ t.test('no command reads the folder until its data is given up, which outlasts a
   await t.resolves(requireDisks(await opened(machine), hold))
 })
 
+t.test('a folder in memory gets no record', async (t) => {
+  const disks = await opened(new Machine({ hasData: true, fileSystem: { ...DISK, kind: 'volatile' } }))
+  t.notOk(disks.hasRecord(PATH))
+})
+
 t.test('a share that is not mounted is still reported as one', async (t) => {
   const machine = new Machine({ hasData: true, fileSystem: { ...DISK, kind: 'network' } })
   const disks = await opened(machine)
