@@ -1,8 +1,11 @@
 // What `swarmctl cluster upgrade` says before it logs in to any host: --finish, and the refusal of a cluster that is older than 0.9.0.
 
+import type { FolderJson } from '../../src/api/backups/json.ts'
+import { comingDefaults } from '../../src/cli/commands/cluster/rolling/coming-defaults.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import t, { type Test } from 'tap'
 import { PIN_LABEL } from '../../src/api/cluster/rollout.ts'
-import type { Node } from '../../src/api/objects.ts'
+import type { Cluster, Node, StoreObject } from '../../src/api/objects.ts'
 import {
   refuseOldLevel,
   refuseOldNodes,
@@ -11,7 +14,7 @@ import {
 } from '../../src/cli/commands/cluster/rolling/old-cluster.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { ask } from '../support/api-client.ts'
-import { aNode } from '../support/objects.ts'
+import { aNode, aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
 import { swarmctl } from './compose-run.ts'
 
@@ -19,15 +22,16 @@ const MANAGER = { role: 'manager', manager: { raftId: 'n2', address: 'n2:2377', 
 const TWO_WAYS = /Nothing was changed\. There are two ways:\n- .*--finish.*\n- Run "systemctl stop swarmd" on all nodes/
 
 /** @returns a function that runs `cluster upgrade` in a pinned cluster with the further node n2 */
-async function pinnedWith(t: Test, SwarmdVersion: string, more: Partial<Node> = {}) {
+async function pinnedWith(t: Test, SwarmdVersion: string, more: Partial<Node> = {}, level: Partial<Cluster> = {}, objects: readonly StoreObject[] = []) {
   const { folder, socket, cluster } = await serveApi(t)
   await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
   const stored = cluster.store.cluster()!
   const manager = cluster.store.list('node')[0]!
   cluster.apply([
     updateTo({ ...manager, description: { Hostname: 'n1', SwarmdVersion: '0.10.0' } }),
-    updateTo({ ...stored, spec: { ...stored.spec, Labels: { [PIN_LABEL]: '1' } } }),
+    updateTo({ ...stored, ...level, spec: { ...stored.spec, Labels: { [PIN_LABEL]: '1' } } }),
     { kind: 'create', object: { ...aNode('n2'), description: { Hostname: 'n2', SwarmdVersion }, ...more } },
+    ...objects.map((object) => ({ kind: 'create', object }) as const),
   ])
   return (...flags: readonly string[]) =>
     swarmctl(['cluster', 'upgrade', ...flags], { HOME: folder, DOCKER_HOST: `unix://${socket}` })
@@ -41,6 +45,39 @@ t.test('--finish says whether the new features are on', async (t) => {
   t.match(await mixed('--finish'), { exitCode: 1, stderr: /the managers have different versions/ })
   t.match((await mixed('--finish', '--force')).stdout, /stay off until all managers have it\.\n$/)
   t.match((await (await pinnedWith(t, '0.9.0+c6368a69'))('--finish')).stdout, /are on\.\n$/)
+})
+
+t.test('--finish first names the services that will wait for a folder', async (t) => {
+  const withFolder = (Name: string, Labels = {}): readonly StoreObject[] => {
+    const Mounts = [{ Type: 'bind', Source: `/srv/${Name}`, Target: '/data' }] as const
+    const slots = [{ service: Name, serviceId: Name, slot: 1 }]
+    return [
+      aService(Name, { spec: { Name, Labels, TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts } } } }),
+      newVolume(`of-${Name}`, { spec: { Name: `/srv/${Name}`, Labels: {} }, nodeId: 'n2', storage: 'fixed', slots, hadContents: true }),
+    ]
+  }
+  const objects = [...withFolder('wiki'), ...withFolder('cache', { 'io.swarmctl.binds': 'anywhere' })]
+  const upgrade = await pinnedWith(t, '0.10.0', {}, { featureLevel: 17 }, objects)
+  const list = /^With the new .* drained:\n {2}wiki: n2\/\/srv\/wiki\n.*--label-add io\.swarmctl\.binds=anywhere SERVICE.*\n[^\n]*\n$/
+  t.match((await upgrade('--finish', '--dry-run')).stdout, list)
+  t.match((await upgrade('--finish')).stdout, list)
+  const later = await pinnedWith(t, '0.10.0', {}, { featureLevel: 18 }, objects)
+  t.match((await later('--finish')).stdout, /^The upgrade is finished/, 'but not if they wait already')
+})
+
+t.test('the folders that backups gain have their sizes, and a missing list is named', async (t) => {
+  const folder = { Node: 'n2', Services: ['wiki'], ByDefault: true }
+  const folders: readonly FolderJson[] = [
+    { ...folder, Name: '/srv/wiki', SizeBytes: 2048 },
+    { ...folder, Name: '/srv/labelled', ByDefault: false },
+  ]
+  const get = async (path: string) => (path.includes('backups') ? folders : 'page not found') as never
+  t.match(await comingDefaults({ featureLevel: async () => 17, get }), [
+    'Could not list the services that will wait for a folder: page not found',
+    'backups include these folders',
+    '  n2//srv/wiki of wiki: 2KiB',
+    '--label-add io.swarmctl.backup.binds=false SERVICE',
+  ])
 })
 
 t.test('the only node of an older cluster is sent to its package', async (t) => {

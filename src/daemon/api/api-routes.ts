@@ -1,5 +1,6 @@
 // Every route that swarmd answers itself.
 
+import { waitingFolderRoutes } from './cluster/volumes/waiting-folder-routes.ts'
 import { recoverRoutes } from './cluster/backups/recover-route.ts'
 import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { volumeRestoreRoutes } from './cluster/backups/restore-routes.ts'
@@ -64,6 +65,7 @@ export function apiRoutes(
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
+    ...waitingFolderRoutes(),
     ...rebalanceRoutes(server),
     ...stopRoutes(server),
     ...jobRoutes(server),

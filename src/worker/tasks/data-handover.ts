@@ -12,7 +12,7 @@ import type { TaskEntry } from './task-entry.ts'
 export interface DataHandoverOptions {
   readonly executor: Pick<Executor, 'databases'>
   readonly poke: (entry: TaskEntry) => void
-  readonly log: Log
+  readonly log: Pick<Log, 'warn'>
 }
 
 export class DataHandover {

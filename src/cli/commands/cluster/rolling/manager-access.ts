@@ -65,6 +65,10 @@ export class ManagerAccess implements Managers {
     }, this.#ways.length)
   }
 
+  get<T extends object>(path: string): Promise<T | string> {
+    return this.#attempt((client, signal) => client.json<T>('GET', path, { signal }), this.#ways.length)
+  }
+
   /** The key is empty without autolock. It is not asked for then, because the audit log records that request. */
   unlockKey(): Promise<{ readonly UnlockKey: string } | string> {
     return this.#attempt(async (client, signal) => {

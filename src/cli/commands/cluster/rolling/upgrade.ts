@@ -1,6 +1,7 @@
 // `swarmctl cluster upgrade` installs a version on node after node, and pins the feature level. `--rollback` returns to the packages
 // that the nodes had before, and `--finish` ends the pin.
 
+import { comingDefaults } from './coming-defaults.ts'
 import {
   FINISH_COMMAND,
   PIN_LABEL,
@@ -108,6 +109,7 @@ async function upgrade(context: Context, flags: Flags, fleet: Fleet, existingPin
     fleet.say(`Upgraded ${countText(nodes.length, 'node')}.`)
   }
   if (existingPinId !== undefined || (isNeeded && !flags.on('dry-run'))) {
+    for (const line of await comingDefaults(fleet.managers)) fleet.say(line)
     fleet.say(`New features stay off until "${FINISH_COMMAND}". Until then, --rollback loses nothing.`)
   }
   fleet.requireAllNodes()
@@ -205,6 +207,7 @@ async function finish(fleet: Fleet, flags: Flags): Promise<void> {
       `${why}: run "${ROLLOUT_COMMANDS.upgrade}" or "${ROLLOUT_COMMANDS.rollback}" first, or add --force`,
     )
   }
+  for (const line of await comingDefaults(fleet.managers)) fleet.say(line)
   if (flags.on('dry-run')) return fleet.say('Would unpin the feature level. --rollback would then be refused.')
   const failure = await fleet.managers.relabel(state, {
     [PIN_LABEL]: undefined,
