@@ -1,5 +1,6 @@
 // Outside a project, a database server keeps the data in its image's `VOLUME`. The tests report for the nodes.
 
+import { movableTasks, obstacleOf } from '../../src/manager/rebalance/rebalance-rules.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import t from 'tap'
 import { databaseVolumesOf } from '../../src/api/mounts/database-volumes.ts'
@@ -127,6 +128,12 @@ t.test('updates are stop-first', async (t) => {
   t.ok(startsFirst(c.store, c.service('db')))
   await findServers(c)
   t.notOk(startsFirst(c.store, c.service('db')))
+})
+
+t.test('a rebalancing leaves no data behind', async (t) => {
+  const c = await startServer(spec([], 2))
+  t.match(obstacleOf(c.store, c.service('db'), false)?.reason, 'local data')
+  t.same(movableTasks(c.store, c.service('db')).map(targets), [[PATH], [PATH]])
 })
 
 t.test('a path stays until the server runs on another one', async (t) => {

@@ -1,6 +1,7 @@
 // Derives the state of a service's rebalancing from the service's tasks: the moves in progress, and the first failure. Nothing is kept in
 // memory, so that a new leader sees the same state.
 
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import type { Rebalance, Service, Task } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { parseTime } from '../../lib/time/clock.ts'
@@ -34,11 +35,11 @@ export function isRebalancing(service: Service): service is Service & { readonly
  * Returns `stop-first` if the service has this update order, or if the old and the new task could write to the same volume or directory.
  * Host-mode ports do not matter, because the new task runs on another node.
  */
-export function moveOrder({ spec }: Service): 'start-first' | 'stop-first' {
-  const shares = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).some(
+export function moveOrder(service: Service): 'start-first' | 'stop-first' {
+  const shares = (taskSpecOf(service).ContainerSpec?.Mounts ?? []).some(
     (mount) => mount.Type !== 'tmpfs' && !mount.ReadOnly,
   )
-  return shares || spec.UpdateConfig?.Order === 'stop-first' ? 'stop-first' : 'start-first'
+  return shares || service.spec.UpdateConfig?.Order === 'stop-first' ? 'stop-first' : 'start-first'
 }
 
 /**

@@ -1,6 +1,7 @@
 // Decides in which `VOLUME`s of its image a service has a database (api/mounts/database-volumes.ts). Only a node knows what an image
 // starts, so its tasks' reports tell. Pure.
 
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { databaseLabel } from '../../api/database/role.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { allowsDatabaseVolumes, databaseVolumeMount, hasOwnMount } from '../../api/mounts/database-volumes.ts'
@@ -59,7 +60,7 @@ export function withInheritedVolumes(view: StoreView, service: Service): Service
   const { Name = '', Labels } = service.spec
   const paths = (keepsDatabases(view, service) ? view.volumesOfService(Name) : []).flatMap(({ spec, slots }) => {
     const path = spec.Labels[DATABASE_VOLUME_LABEL] ?? spec.Labels[IMAGE_VOLUME_LABEL]
-    if (path === undefined) return []
+    if (path === undefined || spec.Labels[STACK_LABEL] !== Labels?.[STACK_LABEL]) return []
     const { Source = '' } = databaseVolumeMount(Name, Labels, path)
     return slots.some(({ slot }) => slotVolumeName(Source, slot) === spec.Name) ? path : []
   })

@@ -86,7 +86,8 @@ async function isChosen(
 
 async function isFree(docker: Docker, { serviceLabels }: Task, { Source }: NamedMount): Promise<boolean> {
   const found = await docker.getVolume(encodeURIComponent(Source)).inspect().catch(unlessGone)
-  return !found || isOfStack(found, serviceLabels[STACK_LABEL])
+  // A volume that was restored by hand has no stack.
+  return !found || isOfStack(found, serviceLabels[STACK_LABEL]) || isOfStack(found, undefined)
 }
 
 function nameAt({ Mounts }: Docker.ContainerInfo, path: string): string | undefined {
