@@ -38,7 +38,7 @@ const DEFAULTS: Omit<Scenario, 'name'> = {
 type Cases = Readonly<Record<string, Partial<Scenario>>>
 
 const OF_SERVICES: Cases = {
-  'a database waits for its folder through a drain and a long silence': { name: 'database in a bind mount' },
+  'a database waits for its folder through a drain and a silence': { name: 'database in a bind mount' },
   'no further task stops while a new one is down': { name: 'late crash', failureAction: 'rollback' },
   'nor with start-first': { name: 'late crash', order: 'start-first' },
   'a stopped service stays stopped, and a kill cuts its grace period short': { name: 'stop and start' },
@@ -60,7 +60,7 @@ const OF_SERVICES: Cases = {
   'a joiner follows its owner through updates, a crash and a drain': { name: 'pod', replicas: 2, hasHealthCheck: true },
   'a rejected task tries the other nodes': { name: 'rejection' },
   'a task goes only to the node with its bind source': { name: 'bind source on one node' },
-  'a writer stays with its bind mount, or says that it has left': { name: 'data in a bind mount' },
+  'any writer stays with its folder, and waits for it in a drain': { name: 'data in a bind mount' },
   'a bind mount with the same contents everywhere ties nothing': { name: 'same contents in a bind mount' },
   'a database has one server through an update, docker start and a rescue': {
     name: 'second database server',

@@ -25,6 +25,7 @@ const STEPS = {
   'power off': 3,
   'power on': 2,
   cut: 1,
+  'long silence': 1,
   crash: 1,
   update: 1,
   election: 1,
@@ -57,6 +58,9 @@ const STEPS = {
   'back up': 2,
 } as const
 
+/** These need a newer level. */
+const NEW_STEPS = /move|disk|mount|job|back up/
+
 export interface FolderStep {
   readonly kind: keyof typeof STEPS
   /** counts the nodes with the service's data first */
@@ -77,6 +81,8 @@ export interface FolderCase {
   readonly isLarge: boolean
   /** whether the engine creates a missing folder */
   readonly isCreated: boolean
+  /** `raised`: the services begin below the level of these rules, which is raised before the first step. `old`: it is not. */
+  readonly level: 'new' | 'raised' | 'old'
   readonly steps: readonly FolderStep[]
   /** How the operator ends a wait: by repairing the nodes, or by the printed command with this number. */
   readonly ending: 'repair' | number
@@ -102,6 +108,7 @@ export const ANY_FOLDER_CASE: fc.Arbitrary<FolderCase> = fc
     company: oneOf('none', 'none', 'volume', 'volume', 'writer', 'reader', 'database'),
     isLarge: fc.boolean(),
     isCreated: fc.boolean(),
+    level: oneOf('new', 'new', 'new', 'new', 'new', 'raised', 'raised', 'old'),
     ending: oneOf<FolderCase['ending'][]>('repair', 'repair', 0, 1, 2, 3),
   })
   .map(withSense)
@@ -118,6 +125,7 @@ export function ties(given: FolderCase): boolean {
 
 /** Leaves out what no user would write, such as a database in `/var/log`. */
 function withSense(given: FolderCase): FolderCase {
+  if (given.level === 'old') return asOfOld(given)
   const { data, program, company } = given
   const isFolder = SOURCES[data].startsWith('/')
   if (data === 'image volume') return { ...given, program: 'postgres', label: 'none', company: 'none' }
@@ -126,7 +134,16 @@ function withSense(given: FolderCase): FolderCase {
     ...given,
     ...(!isPlain && { label: 'none' }),
     ...(!isPlain && data !== 'volume' && { program: 'app', company: company === 'reader' ? company : 'none' }),
+    // Below that level, a replica may have got an empty stand-in already.
+    ...(data === 'project volume' && { level: 'new' }),
     ...(data === 'same files' && { isLarge: false }),
     ...(company === 'database' && isPlain && program === 'app' && { program: 'postgres' }),
   }
+}
+
+/** Below the level of these rules, only a database waits for its folder. */
+function asOfOld(given: FolderCase): FolderCase {
+  const steps = given.steps.filter(({ kind }) => !NEW_STEPS.test(kind))
+  const program = given.program === 'app' ? 'postgres' : given.program
+  return { ...given, data: 'folder', program, company: 'none', isLarge: true, steps }
 }

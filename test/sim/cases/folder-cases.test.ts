@@ -15,6 +15,7 @@ const PLAIN = {
   company: 'none',
   isLarge: false,
   isCreated: true,
+  level: 'new',
   ending: 'repair',
 } as const
 

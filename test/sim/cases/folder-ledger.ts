@@ -29,6 +29,8 @@ export type FolderCheck =
   | 'wait-ends'
   /** Where nothing is in its way, `volume move` or `volume use` is not refused. */
   | 'act-wins'
+  /** The new level restarts no task. */
+  | 'upgrade-is-quiet'
   | 'no-error'
 
 export type Breach = (check: FolderCheck, text: string) => void
@@ -74,15 +76,15 @@ export class FolderLedger {
   /** The nodes that have this data under its name, also on a disk that is not mounted. */
   homesOf({ last }: Owned): readonly CaseNode[] {
     return this.#nodes.filter(({ folders, volumes }) =>
-      [...folders.all(), [last.name, volumes.contentsOf(last.name)] as const].some(
-        ([name, writes]) => name === last.name && has(writes, last),
+      [...folders.all(), ...[...volumes.volumes].map(([name, { writes }]) => [name, writes] as const)].some(
+        ([name, writes]) => dataName(name) === dataName(last.name) && has(writes, last),
       ),
     )
   }
 
   /** `volume rm --force`. Returns a function that takes the act back, for a refusal. */
   giveUp(node: CaseNode, name: string): () => void {
-    const keys = this.#keys((one) => one.last.name === name && (one.node === node || this.homesOf(one).includes(node)))
+    const keys = this.#keys((one) => dataName(one.last.name) === dataName(name) && (one.node === node || this.homesOf(one).includes(node)))
     const added = keys.filter((key) => !this.#givenUp.has(key))
     for (const key of added) this.#givenUp.add(key)
     return () => {
@@ -179,6 +181,10 @@ export function has(writes: readonly Write[] | undefined, { id, name }: Write): 
 }
 
 function keyOf(service: string, slot: number, name: string): string {
-  // An image's `VOLUME` is the same data under whatever name the container gets there.
-  return `${service}.${slot} ${name.includes('anon') ? 'image' : name}`
+  return `${service}.${slot} ${dataName(name)}`
+}
+
+/** An image's `VOLUME` is the same data under whatever name the container gets there. */
+function dataName(name: string): string {
+  return name.includes('anon') && !/\.(moved|lost|replaced|unused)-/.test(name) ? 'image' : name
 }

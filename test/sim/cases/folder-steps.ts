@@ -18,6 +18,7 @@ import { rebalance } from './perform.ts'
 
 /** Longer than a node waits for a leader before it acts alone. */
 const ALONE_MS = 90_000
+const SILENCE_MS = 330_000
 
 export async function performFolderStep(world: FolderWorld, { kind, node: number }: FolderStep): Promise<unknown> {
   const { cluster, clock, ledger, members, source, given } = world
@@ -37,6 +38,9 @@ export async function performFolderStep(world: FolderWorld, { kind, node: number
       return members.find(({ isOn }) => !isOn)?.powerOn()
     case 'cut':
       return clock.wait(cluster.cut([node.name], ALONE_MS), 2 * ALONE_MS)
+    case 'long silence':
+      if (node.isOn) node.powerOff()
+      return clock.advance(SILENCE_MS)
     case 'crash':
       return crash(node)
     case 'election':
@@ -142,7 +146,7 @@ async function move(world: FolderWorld, from: CaseNode, to: CaseNode): Promise<v
   const refusal = await world.move(from, world.source, to.name)
   const isFirst = world.given.steps[0]?.kind === 'move' && world.given.steps.filter(({ kind }) => kind === 'move').length === 1
   const isFree = from.volumes.contentsOf(world.source)?.length && !to.volumes.contentsOf(world.source)?.length
-  if (refusal && isFirst && isFree && ties(world.given)) world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
+  if (refusal && isFirst && isFree && ties(world.given) && world.source !== MOUNT_POINT) world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
 }
 
 function crash({ engine }: CaseNode): void {

@@ -54,7 +54,8 @@ export async function endWaits(world: FolderWorld): Promise<void> {
     if (!line || tried.size === MOST_COMMANDS) return world.breach('wait-ends', `no command lets ${who} run: ${text}`)
     tried.add(`${who} ${line}`)
     const refusal = await remedyOf(world, task, line)!()
-    if (refusal) world.breach('wait-ends', `${who} prints \`${line}\`, which is refused: ${refusal}`)
+    // For a mount point, the refusal says what to do.
+    if (refusal && !refusal.includes('is a mount point')) world.breach('wait-ends', `${who} prints \`${line}\`, which is refused: ${refusal}`)
   }
 }
 

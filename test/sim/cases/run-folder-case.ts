@@ -1,6 +1,7 @@
 // Runs one folder case, and searches for one that fails.
 
 import fc from 'fast-check'
+import { LEVELS, OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
 import { errorMessage } from '../../../src/lib/errors.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
@@ -66,11 +67,7 @@ async function setUp(world: FolderWorld): Promise<void> {
   const { given, cluster, clock } = world
   cluster.start()
   await clock.advance(1_000)
-  await world.command('swarm update --resume', () => {
-    const own = cluster.store.cluster()!
-    const Labels = { ...own.spec.Labels, [CLUSTER.resume.label]: 'true' }
-    return cluster.request().proposer.propose([updateTo({ ...own, spec: { ...own.spec, Labels } })])
-  })
+  await setLevel(world, given.level === 'new' ? LEVELS.folderData : OLDEST_LEVEL)
   await world.command('network create net', () => createNetwork(cluster.request(), { Name: 'net' }))
   for (const spec of [mainSpec(given, world.main), companySpec(given)]) {
     if (!spec) continue
@@ -78,6 +75,21 @@ async function setUp(world: FolderWorld): Promise<void> {
     if (refusal) throw new Error(refusal)
     await world.settle()
   }
+  if (given.level !== 'raised') return
+  const containers = (): string => JSON.stringify(cluster.nodes.map(({ volumes }) => [...volumes.running.keys()]))
+  const before = containers()
+  await setLevel(world, LEVELS.folderData)
+  await world.settle()
+  if (containers() !== before) world.breach('upgrade-is-quiet', 'a task is restarted')
+}
+
+/** Also lets nodes resume their tasks. */
+function setLevel(world: FolderWorld, featureLevel: number): Promise<string> {
+  const { store } = world.cluster
+  const own = store.cluster()!
+  const spec = { ...own.spec, Labels: { [CLUSTER.resume.label]: 'true' } }
+  const change = [updateTo({ ...own, spec, featureLevel })]
+  return world.command(`level ${featureLevel}`, () => world.cluster.request().proposer.propose(change))
 }
 
 /** After a move, no other node has the data under its name, unless the operator has copied it there. */

@@ -153,7 +153,7 @@ export class DataAdvice {
     if (toMove && together) return commands.move(toMove, together)
     const moved = volumeAt(/volume move (\S+) NODE/.exec(text)?.[1])
     if (moved) return commands.move(moved, pick(view.list('node'))!.id)
-    const constrained = constrainedIn(text)
+    const constrained = constrainedIn(text) ?? /--constraint-rm \S+ (\S+)` lets it run beside/.exec(text)?.[1]
     if (constrained) return commands.removeConstraints(constrained)
     const hopeless = calmMs >= GIVE_UP_AFTER_MS ? volumeAt(/volume rm --force ([\w./-]+)/.exec(text)?.[1]) : undefined
     if (!hopeless) return undefined

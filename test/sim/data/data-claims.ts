@@ -197,7 +197,7 @@ export class Claims {
     const found = contentsAt(machine, mount.name)
     const claims = this.named(mount.name)
     const hasNotice = task.volumeNotice !== undefined
-    if (hasNotice && task.spec.Placement?.Constraints?.length) {
+    if (hasNotice && task.spec.Placement?.Constraints?.length && (assignment.allowsStandIn || found.length > 0)) {
       this.#cluster.mark('reader kept from its data')
       return
     }

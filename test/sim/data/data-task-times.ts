@@ -1,6 +1,7 @@
 // When each task was given to its node, and when its slot ceased to exist. A node may start a task long after the cluster has moved on,
 // so the checker of data holds against the cluster only what it knew at those times.
 
+import { hasFeature } from '../../../src/api/feature-levels.ts'
 import type { Service, Task } from '../../../src/api/objects.ts'
 import { compareTaskStates } from '../../../src/api/spec.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
@@ -10,6 +11,8 @@ export interface Assignment {
   readonly atMs: number
   /** the cluster's `rewinds` at that time */
   readonly rewinds: number
+  /** whether the feature level then let a reader have an empty volume, if its constraints exclude the data */
+  readonly allowsStandIn: boolean
 }
 
 export class TaskTimes {
@@ -67,7 +70,9 @@ export class TaskTimes {
   }
 
   #now(): Assignment {
-    return { atMs: this.#cluster.clock.nowMs(), rewinds: this.#cluster.rewinds }
+    const { clock, rewinds } = this.#cluster
+    const allowsStandIn = !hasFeature(this.#cluster.leader()?.manager?.store.cluster(), 'sharedVolumes')
+    return { atMs: clock.nowMs(), rewinds, allowsStandIn }
   }
 }
 

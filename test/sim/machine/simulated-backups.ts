@@ -2,6 +2,7 @@
 
 import type { Readable, Writable } from 'node:stream'
 import { serialize } from 'node:v8'
+import type { FolderLook } from '../../../src/api/backups/folder-look.ts'
 import type { KnownRepository } from '../../../src/api/backups/repository-access.ts'
 import { repositoryError } from '../../../src/api/backups/repository-errors.ts'
 import { type ListedSnapshot, type SnapshotSubject, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
@@ -210,6 +211,13 @@ export class SimulatedBackups implements NodeBackups {
     if (!all && [...locks.values()].some(({ host, isAlive }) => isAlive || host !== this.#options.host)) return
     for (const lock of locks.values()) onUnlock(lock)
     locks.clear()
+  }
+
+  async measureFolders({ paths }: BackupCommandOf<'measure-folders'>): Promise<readonly FolderLook[]> {
+    return paths.map((path) => {
+      const sizeBytes = this.#options.volumes.contentsOf(path)?.length
+      return sizeBytes ? { kind: 'data', sizeBytes } : { kind: 'empty' }
+    })
   }
 
   async anonymousVolumes(): Promise<readonly AnonymousVolume[]> {

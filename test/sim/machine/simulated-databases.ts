@@ -3,15 +3,19 @@
 import { imageDirectory } from '../../../src/api/database/image-directory.ts'
 import { databaseRole } from '../../../src/api/database/role.ts'
 import { programOf } from '../../../src/api/database/twin.ts'
+import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import { databaseVolumeMount, databaseVolumesOf } from '../../../src/api/mounts/database-volumes.ts'
 import { unmountedVolumes, withImageVolumes } from '../../../src/api/mounts/image-volumes.ts'
 import { isOneShotAssignment } from '../../../src/api/object-facts.ts'
 import { type Task, taskName } from '../../../src/api/objects.ts'
 import type { ContainerSpec, Labels } from '../../../src/api/spec.ts'
+import { DATABASE_VOLUME_LABEL } from '../../../src/api/stacks/project-files.ts'
 import type { AssignedTask } from '../../../src/api/worker-task.ts'
 import type { Databases, DataDirectory, ServerContainer } from '../../../src/worker/executor.ts'
 import { serverOn } from '../../../src/worker/server-on.ts'
 import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
+
+const ANONYMOUS = 'anonymous-'
 
 export function simulatedDatabases(engine: SimulatedEngine): Databases {
   return {
@@ -53,11 +57,16 @@ export function simulatedDatabases(engine: SimulatedEngine): Databases {
     async disable(containerId) {
       if (!engine.runs(containerId)) engine.disabled.add(containerId)
     },
+
+    async keep(task, containerId) {
+      if (takeData(engine, engine.taskAt(containerId), task)) engine.disabled.add(containerId)
+    },
   }
 }
 
 /** The task as its container has it: with a named volume at each `VOLUME` of the image that is kept, and a new one at the others. */
-export function withVolumesOfImage({ imageVolumes }: SimulatedEngine, task: AssignedTask): Task {
+export function withVolumesOfImage(engine: SimulatedEngine, task: AssignedTask): Task {
+  const { imageVolumes } = engine
   const { id, serviceName, serviceLabels, spec, keepsDatabase } = task
   const { ContainerSpec: container } = spec
   if (!container || imageVolumes.size === 0) return task
@@ -67,9 +76,21 @@ export function withVolumesOfImage({ imageVolumes }: SimulatedEngine, task: Assi
   const mounts = unmountedVolumes(container, serviceLabels, [...imageVolumes]).map((Target) =>
     kept.includes(Target)
       ? databaseVolumeMount(serviceName, serviceLabels, Target)
-      : ({ Type: 'volume', Source: `anonymous-${id}`, Target } as const),
+      : ({ Type: 'volume', Source: `${ANONYMOUS}${id}`, Target } as const),
   )
-  return { ...task, spec: { ...spec, ContainerSpec: withImageVolumes(container, mounts) } }
+  const mounted = { ...task, spec: { ...spec, ContainerSpec: withImageVolumes(container, mounts) } }
+  const earlier = engine.containers().map(({ containerId }) => engine.taskAt(containerId)!)
+  const last = earlier.findLast((one) => one.serviceId === task.serviceId && one.slot === task.slot && one.id !== id)
+  takeData(engine, last, mounted)
+  return mounted
+}
+
+/** Gives the task's named volume the files of the container's anonymous one. Returns whether there are both. */
+function takeData(engine: SimulatedEngine, container: Task | undefined, task: Task): boolean {
+  const from = container && dataMounts(container).find(({ name }) => name.startsWith(ANONYMOUS))
+  const to = dataMounts(task).find(({ labels }) => DATABASE_VOLUME_LABEL in labels)
+  if (from && to) engine.moveFiles(from.name, to)
+  return Boolean(from && to)
 }
 
 function directoryOf(

@@ -2,6 +2,7 @@
 // failing health checks, restarts of the engine.
 
 import { commandHooks, type HookPhase } from '../../../src/api/hooks/task-hooks.ts'
+import type { DataMount } from '../../../src/api/mounts/data-mounts.ts'
 import { isImageVolume } from '../../../src/api/mounts/image-volumes.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { ContainerSpec, NodeDescription, PortConfig } from '../../../src/api/spec.ts'
@@ -118,6 +119,8 @@ export class SimulatedEngine {
   /** ids of the containers that a user has sent a signal: after its restart, an engine shows them as stopped by hand */
   readonly signalled = new Set<string>()
   onResume: (task: Task) => void = () => {}
+  /** moves the files of an anonymous volume into a named one, unless that has files */
+  moveFiles: (from: string, to: DataMount) => void = () => {}
   /** why it cannot mount the task's folders now; empty if it can */
   mountError: (task: Task) => string = () => ''
   /** changes the script of a task's container */

@@ -104,6 +104,12 @@ export class SimulatedVolumes implements NodeVolumes {
     this.#engine = engine
     this.#clock = clock
     this.#random = random
+    engine.moveFiles = (from, { name, labels }) => {
+      const old = this.volumes.get(from)
+      if (!old || this.volumes.get(name)?.writes.length) return
+      this.volumes.set(name, { stamp: this.volumes.get(name)?.stamp ?? random.id(), labels, writes: old.writes })
+      this.volumes.set(from, { ...old, writes: [] })
+    }
     engine.onState = (task, state) => {
       for (const { name, labels } of state === 'exited' ? [] : dataMounts(task).filter(({ isBind }) => !isBind)) {
         if (!this.volumes.has(name)) this.volumes.set(name, { stamp: random.id(), labels, writes: [] })

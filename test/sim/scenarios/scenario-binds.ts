@@ -1,16 +1,15 @@
 // Scenarios with bind mounts.
 
 import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
-import { atOnce } from '../../../src/lib/async/slices.ts'
-import { findProblems } from '../../../src/manager/problems/find-problems.ts'
 import { isReadyAndActive } from '../../../src/manager/tasks/slots.ts'
 import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
+import type { SimMachine } from '../cluster/cluster-machine.ts'
 import { COMMON_PATH, PICKY_HOST, PICKY_PATH } from '../cluster/cluster-programs.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Stage, TIMEOUT_MS } from './scenario-stage.ts'
 
 const PLACED = 'placement'
-const ON_ITS_DATA = 'a database runs only on its data'
+const ON_ITS_DATA = 'a replica runs only on its data'
 
 export const BIND_SCENARIOS = {
   async 'bind source on one node'(stage: Stage): Promise<void> {
@@ -31,33 +30,16 @@ export const BIND_SCENARIOS = {
   },
 
   async 'database in a bind mount'(stage: Stage): Promise<void> {
-    const { cluster, client } = stage
     const Mounts: readonly MountSpec[] = [{ Type: 'bind', Source: '/srv/pg', Target: '/var/lib/postgresql/data' }]
-    // Only a worker can be cut off for minutes without an election.
+    // Only a worker can be cut off without an election.
     const hasWorker = stage.view.list('node').some((node) => node.role === 'worker' && isReadyAndActive(node))
     const Placement = { Constraints: hasWorker ? ['node.role==worker'] : [] }
     await stage.establish(stage.spec('pg', 'good', 1, { ContainerSpec: { Args: ['postgres'], Mounts }, Placement }))
-    const { machine, task } = client.answering('pg')[0]!
-    const setAvailability = (Availability: 'drain' | 'active'): Promise<void> =>
-      stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability })
-    const waitsFor = async (seconds: number): Promise<void> => {
-      for (let second = 0; second < seconds; second++) {
-        await cluster.advance(1_000)
-        const stray = client.answering('pg').find((one) => one.machine !== machine)
-        if (stray) throw new ClusterViolation(ON_ITS_DATA, `pg answers on ${stray.machine.host}`)
-      }
-      const isHeld = (): boolean =>
-        volumeBlockers(stage.view, task.nodeId, cluster.clock.wallMs()).some(({ IsDatabase }) => IsDatabase)
-      await stage.expect(ON_ITS_DATA, 'the folder keeps its node from leaving', 0, isHeld)
-    }
-    const isHome = (): boolean => client.answering('pg')[0]?.machine === machine
-    await setAvailability('drain')
-    await waitsFor(40)
-    await setAvailability('active')
-    await stage.expect(ON_ITS_DATA, 'pg returns after the drain', TIMEOUT_MS, isHome)
+    const { machine } = stage.client.answering('pg')[0]!
+    await waitsInDrain(stage, 'pg')
     if (!hasWorker) return
-    await stage.cutOff(machine, () => waitsFor(360))
-    await stage.expect(ON_ITS_DATA, 'pg returns after the silence', TIMEOUT_MS, isHome)
+    await stage.cutOff(machine, () => staysAway(stage, 'pg', machine))
+    await stage.expect(ON_ITS_DATA, 'pg returns after the silence', TIMEOUT_MS, () => answersOn(stage, 'pg', machine))
   },
 
   /** Neighbours make the writer's node the scheduler's last choice. */
@@ -67,10 +49,6 @@ export const BIND_SCENARIOS = {
     const Placement = { Constraints: [`node.id==${task.nodeId}`] }
     await stage.establish(stage.spec('other', 'good', 3, { Placement }))
     const isHome = (): boolean => stage.isWhole('db') && stage.client.answering('db')[0]?.machine === machine
-    const isListed = (): boolean => {
-      const facts = { nowMs: stage.cluster.clock.wallMs(), hasLeader: true, reachability: () => 'reachable' as const }
-      return atOnce(findProblems(stage.view, facts)).some(({ Key }) => Key === `service/db/left/${task.nodeId}`)
-    }
     await stage.force('db')
     await stage.succeeds('db')
     await stage.expect(PLACED, 'db stays in an update', 0, isHome)
@@ -80,16 +58,33 @@ export const BIND_SCENARIOS = {
     await stage.cluster.advance(15_000)
     await stage.scale('db', 1)
     await stage.expect(PLACED, 'db returns after a scale to 0', TIMEOUT_MS, isHome)
-    await stage.expect(PLACED, 'nothing is listed', 0, () => !isListed())
-    if (stage.view.list('node').filter(({ status }) => status.state === 'ready').length < 2) return
-    await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'drain' })
-    await stage.expect(
-      PLACED,
-      'the data that stays behind is listed',
-      TIMEOUT_MS,
-      () => stage.isWhole('db') && isListed(),
-    )
+    if (stage.hasNodeWithout('folderData')) return
+    await waitsInDrain(stage, 'db')
   },
+}
+
+async function waitsInDrain(stage: Stage, name: string): Promise<void> {
+  const { machine } = stage.client.answering(name)[0]!
+  await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'drain' })
+  await staysAway(stage, name, machine)
+  await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'active' })
+  await stage.expect(ON_ITS_DATA, `${name} returns after the drain`, TIMEOUT_MS, () => answersOn(stage, name, machine))
+}
+
+/** Lasts longer than a failover. */
+async function staysAway(stage: Stage, name: string, home: SimMachine): Promise<void> {
+  const { cluster, client } = stage
+  for (let second = 0; second < 40; second++) {
+    await cluster.advance(1_000)
+    const stray = client.answering(name).find(({ machine }) => machine !== home)
+    if (stray) throw new ClusterViolation(ON_ITS_DATA, `${name} answers on ${stray.machine.host}`)
+  }
+  const isHeld = (): boolean => volumeBlockers(stage.view, stage.nodeOf(home).id, cluster.clock.wallMs()).length > 0
+  await stage.expect(ON_ITS_DATA, 'the folder keeps its node from leaving', 0, isHeld)
+}
+
+function answersOn({ client }: Stage, name: string, machine: SimMachine): boolean {
+  return client.answering(name)[0]?.machine === machine
 }
 
 function binding(stage: Stage, name: string, mount: MountSpec, replicas: number): ServiceSpec {

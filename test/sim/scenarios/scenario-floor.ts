@@ -153,7 +153,7 @@ async function refuse(stage: Stage, machine: SimMachine): Promise<void> {
   machine.start()
 }
 
-/** Lasts longer than a drain waits for a task, and than a replica waits for the folder on a silent node. */
+/** Lasts longer than a drain waits for a task. */
 async function drainAndUpdate(stage: Stage, machine: SimMachine): Promise<void> {
   await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'drain' })
   await staysRefused(stage, machine, 30)
