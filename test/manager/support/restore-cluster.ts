@@ -28,8 +28,8 @@ import { TurnBudget } from '../../../src/manager/loop/turn-budget.ts'
 import { authorizeChange } from '../../../src/manager/rbac/authorize-change.ts'
 import { visibleView } from '../../../src/manager/rbac/scoped-view.ts'
 import type { Transaction } from '../../../src/manager/store/types.ts'
+import { isBackedUpFolder, isDefaultFolder } from '../../../src/manager/tasks/default-folders.ts'
 import { hasEnded } from '../../../src/manager/tasks/slots.ts'
-import { isStoredFolder } from '../../../src/manager/tasks/stored-folders.ts'
 import { updated } from '../../../src/manager/volumes/claims/binding.ts'
 import { isKept, lineageOf } from '../../../src/manager/volumes/records/volume-users.ts'
 import { Surveyor } from '../../../src/manager/volumes/survey/surveyor.ts'
@@ -143,6 +143,10 @@ export class RestoreCluster extends NodeCommands {
     this.#snapshots.push({ ...last, time, tags, id: createHash('sha256').update(last.id).digest('hex') })
   }
 
+  listed(): readonly ListedSnapshot[] {
+    return this.#snapshots.filter(({ id }) => !this.#missing.has(id))
+  }
+
   /** Takes a snapshot out of the listings. */
   lose(id: string, how: 'unreadable' | 'gone'): void {
     this.#missing.set(id, how)
@@ -181,6 +185,7 @@ export class RestoreCluster extends NodeCommands {
         stack,
         service,
         slot: slots[0]?.slot ?? 0,
+        ...(isDefaultFolder(this.c.store, volume) && ({ isByDefault: true } as const)),
       }
       const subject = { ...identity, node, labels: spec.Labels, sizeBytes: 1, isEmpty: false, ...amended }
       const id = createHash('sha256').update(String(this.#snapshots.length)).digest('hex')
@@ -242,8 +247,7 @@ export class RestoreCluster extends NodeCommands {
     await unlessAborted(Promise.resolve(this.before(nodeId, command)), signal)
     if (this.c.store.get('node', nodeId)?.status.state !== 'ready')
       throw new CodedError('NODE_UNREACHABLE', 'it is away')
-    const listed = this.#snapshots.filter(({ id }) => !this.#missing.has(id))
-    const lines = command.kind === 'list-snapshots' ? listed.map((one) => `${JSON.stringify(one)}\n`) : []
+    const lines = command.kind === 'list-snapshots' ? this.listed().map((one) => `${JSON.stringify(one)}\n`) : []
     const tunnel = Object.assign(new PassThrough().end(lines.join('')), {
       sendNote: () => {},
       nextNote: async () => ({}),
@@ -315,7 +319,7 @@ export class RestoreCluster extends NodeCommands {
     const { store } = this.c
     return store
       .list('volume')
-      .filter((volume) => !isKept(volume) && (volume.presence === 'present' || isStoredFolder(store, volume)))
+      .filter((volume) => !isKept(volume) && (volume.presence === 'present' || isBackedUpFolder(store, volume)))
   }
 
   #machine(nodeId: string): Machine {

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
+import type { FolderLook } from '../../../src/api/backups/folder-look.ts'
 import { type ListedSnapshot, tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
 import type { FailedVolume, StoredSnapshot } from '../../../src/api/messages/backup-commands.ts'
 import type { NodeCommand } from '../../../src/api/messages/node-command.ts'
@@ -17,6 +18,8 @@ export class ScriptedNodes extends NodeCommands {
   readonly unreadable: string[] = []
   /** the names of the volumes that get a marked snapshot */
   readonly inconsistent = new Set<string>()
+  /** what the nodes find in folders, by path; any other folder has a little data */
+  readonly looks = new Map<string, FolderLook>()
   /** runs before each command, which fails if this throws */
   before: (nodeId: string, command: NodeCommand) => unknown = () => undefined
 
@@ -52,6 +55,8 @@ export class ScriptedNodes extends NodeCommands {
     }
     if (command.kind === 'list-snapshots') return this.unreadable
     if (command.kind === 'list-anonymous-volumes') return []
+    if (command.kind === 'measure-folders')
+      return command.paths.map((path) => this.looks.get(path) ?? { kind: 'data', sizeBytes: 2048 })
     if (command.kind !== 'store-volumes') return undefined
     const snapshots = command.volumes.map(({ identity }): StoredSnapshot | FailedVolume => {
       const snapshotId = idOf(String(this.snapshots.length))

@@ -39,28 +39,32 @@ function found(): Promise<string> {
   })
 }
 
-t.test('a folder is left out with a warning, and stored with its volume once it has the label', LONG, async (t) => {
-  await shell(n2, `mkdir -p ${FOLDER}; echo first >${FOLDER}/rows; chown 70:71 ${FOLDER}; chmod 750 ${FOLDER}`)
-  await createService()
-  await lab.runningOn('web', n2)
-  const { stderr } = await n1.swarmctl(['backup', 'init', ...REPOSITORY])
-  t.match(stderr, `the backups leave out n2:${FOLDER}: it is a bind mount\nA service's label ${LABEL}`)
-  t.match(await lab.swarmctl('backup run'), /but it leaves out n2:\/etc\/shop\/files.\n$/)
-  await lab.swarmctl(`service update --detach --label-add ${LABEL} web`)
-  t.match(await lab.swarmctl('backup run'), /files: snapshot \w+, .* paused for [1-9].*The backup is complete/s)
-  await lab.swarmctl(`backup restore ${FOLDER} --to old_files`)
-  await lab.swarmctl('backup restore orders --to old_orders')
-  const count = async (name: string): Promise<number> =>
-    Number(
-      await cluster.docker(
-        n2,
-        ...`run --rm --pull never --network none -v ${name}:/d busybox tail -n1 /d/count`.split(' '),
-      ),
-    )
-  t.ok([0, 1].includes((await count('old_files')) - (await count('old_orders'))), 'both are of one moment')
-  await shell(n2, `touch ${FOLDER}/quiet`)
-  t.match(await lab.swarmctl('backup run'), /files: snapshot \w+, .* paused for 0ms/)
-})
+t.test(
+  'a folder that its label leaves out is named, and stored with its volume once the label includes it',
+  LONG,
+  async (t) => {
+    await shell(n2, `mkdir -p ${FOLDER}; echo first >${FOLDER}/rows; chown 70:71 ${FOLDER}; chmod 750 ${FOLDER}`)
+    await createService('--label', 'io.swarmctl.backup.binds=false')
+    await lab.runningOn('web', n2)
+    const { stderr } = await n1.swarmctl(['backup', 'init', ...REPOSITORY])
+    t.match(stderr, `the backups leave out n2:${FOLDER}: it is a bind mount\nA service's label ${LABEL}`)
+    t.match(await lab.swarmctl('backup run'), /but it leaves out n2:\/etc\/shop\/files.\n$/)
+    await lab.swarmctl(`service update --detach --label-add ${LABEL} web`)
+    t.match(await lab.swarmctl('backup run'), /files: snapshot \w+, .* paused for [1-9].*The backup is complete/s)
+    await lab.swarmctl(`backup restore ${FOLDER} --to old_files`)
+    await lab.swarmctl('backup restore orders --to old_orders')
+    const count = async (name: string): Promise<number> =>
+      Number(
+        await cluster.docker(
+          n2,
+          ...`run --rm --pull never --network none -v ${name}:/d busybox tail -n1 /d/count`.split(' '),
+        ),
+      )
+    t.ok([0, 1].includes((await count('old_files')) - (await count('old_orders'))), 'both are of one moment')
+    await shell(n2, `touch ${FOLDER}/quiet`)
+    t.match(await lab.swarmctl('backup run'), /files: snapshot \w+, .* paused for 0ms/)
+  },
+)
 
 t.test('a restore replaces the folder and keeps its contents, unless it is a mount point', LONG, async (t) => {
   await shell(n2, `echo second >${FOLDER}/rows; mkdir ${FOLDER}/disk; mount -t tmpfs -o size=1m none ${FOLDER}/disk`)

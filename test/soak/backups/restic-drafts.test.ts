@@ -46,6 +46,7 @@ t.test('a quiet volume needs no copy beside a lock, and only its proved snapshot
   const clock = new LaterClock()
   const backups = new ResticBackups({
     ...{ volumes, clock, runDirectory: folder('run'), random: new SystemRandom(), log: silentLog },
+    stateDirectory: folder('swarm'),
     saveImage: () => Promise.reject(new Error('no images')),
   })
   const { signal } = new AbortController()
