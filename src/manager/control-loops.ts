@@ -1,7 +1,6 @@
 // The loops that every leader runs. When a manager loses the leadership, their signal aborts, and the next leader
 // starts its own loops from the state in the store.
 
-import { DatabaseVolumeKeeper } from './volumes/claims/database-volume-keeper.ts'
 import { Allocator } from './allocator/allocator.ts'
 import { AuditTrimmer } from './audit/audit-trimmer.ts'
 import { RootRotation } from './ca/root-rotation.ts'
@@ -27,6 +26,7 @@ import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
 import { ScheduleController } from './schedules/schedule-controller.ts'
 import { BindKeeper } from './volumes/claims/bind-keeper.ts'
+import { DatabaseVolumeKeeper } from './volumes/claims/database-volume-keeper.ts'
 import { HostnameKeeper } from './volumes/claims/hostname-keeper.ts'
 import { ProjectClaims } from './volumes/claims/project-claims.ts'
 import { StayConversion } from './volumes/stay-conversion.ts'

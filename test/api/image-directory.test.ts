@@ -14,7 +14,11 @@ const V17: ImageConfig = {
   Env: [`PGDATA=${DATA}`],
   Volumes: { [DATA]: {}, '/exports': {} },
 }
-const V18: ImageConfig = { ...V17, Env: ['PGDATA=/var/lib/postgresql/18/docker'], Volumes: { '/var/lib/postgresql': {} } }
+const V18: ImageConfig = {
+  ...V17,
+  Env: ['PGDATA=/var/lib/postgresql/18/docker'],
+  Volumes: { '/var/lib/postgresql': {} },
+}
 
 function paths(container: ContainerSpec, image = V17, labels: Labels = {}): readonly (readonly string[])[] {
   const { kept, left } = imageDirectory({ Image: 'acme/store', ...container }, labels, image, false)

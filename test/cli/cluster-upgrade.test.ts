@@ -1,11 +1,10 @@
 // What `swarmctl cluster upgrade` says before it logs in to any host: --finish, and the refusal of a cluster that is older than 0.9.0.
 
-import type { FolderJson } from '../../src/api/backups/json.ts'
-import { comingDefaults } from '../../src/cli/commands/cluster/rolling/coming-defaults.ts'
-import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import t, { type Test } from 'tap'
+import type { FolderJson } from '../../src/api/backups/json.ts'
 import { PIN_LABEL } from '../../src/api/cluster/rollout.ts'
 import type { Cluster, Node, StoreObject } from '../../src/api/objects.ts'
+import { comingDefaults } from '../../src/cli/commands/cluster/rolling/coming-defaults.ts'
 import {
   refuseOldLevel,
   refuseOldNodes,
@@ -13,6 +12,7 @@ import {
   refuseOnlyOldNode,
 } from '../../src/cli/commands/cluster/rolling/old-cluster.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { ask } from '../support/api-client.ts'
 import { aNode, aService } from '../support/objects.ts'
 import { serveApi } from '../support/served-api.ts'
@@ -22,7 +22,13 @@ const MANAGER = { role: 'manager', manager: { raftId: 'n2', address: 'n2:2377', 
 const TWO_WAYS = /Nothing was changed\. There are two ways:\n- .*--finish.*\n- Run "systemctl stop swarmd" on all nodes/
 
 /** @returns a function that runs `cluster upgrade` in a pinned cluster with the further node n2 */
-async function pinnedWith(t: Test, SwarmdVersion: string, more: Partial<Node> = {}, level: Partial<Cluster> = {}, objects: readonly StoreObject[] = []) {
+async function pinnedWith(
+  t: Test,
+  SwarmdVersion: string,
+  more: Partial<Node> = {},
+  level: Partial<Cluster> = {},
+  objects: readonly StoreObject[] = [],
+) {
   const { folder, socket, cluster } = await serveApi(t)
   await ask(socket, 'POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:2377' } })
   const stored = cluster.store.cluster()!
@@ -53,12 +59,19 @@ t.test('--finish first names the services that will wait for a folder', async (t
     const slots = [{ service: Name, serviceId: Name, slot: 1 }]
     return [
       aService(Name, { spec: { Name, Labels, TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts } } } }),
-      newVolume(`of-${Name}`, { spec: { Name: `/srv/${Name}`, Labels: {} }, nodeId: 'n2', storage: 'fixed', slots, hadContents: true }),
+      newVolume(`of-${Name}`, {
+        spec: { Name: `/srv/${Name}`, Labels: {} },
+        nodeId: 'n2',
+        storage: 'fixed',
+        slots,
+        hadContents: true,
+      }),
     ]
   }
   const objects = [...withFolder('wiki'), ...withFolder('cache', { 'io.swarmctl.binds': 'anywhere' })]
   const upgrade = await pinnedWith(t, '0.10.0', {}, { featureLevel: 17 }, objects)
-  const list = /^With the new .* drained:\n {2}wiki: n2\/\/srv\/wiki\n.*--label-add io\.swarmctl\.binds=anywhere SERVICE.*\n[^\n]*\n$/
+  const list =
+    /^With the new .* drained:\n {2}wiki: n2\/\/srv\/wiki\n.*--label-add io\.swarmctl\.binds=anywhere SERVICE.*\n[^\n]*\n$/
   t.match((await upgrade('--finish', '--dry-run')).stdout, list)
   t.match((await upgrade('--finish')).stdout, list)
   const later = await pinnedWith(t, '0.10.0', {}, { featureLevel: 18 }, objects)

@@ -1,15 +1,15 @@
 // Outside a project, a database server keeps the data in its image's `VOLUME`. The tests report for the nodes.
 
-import { movableTasks, obstacleOf } from '../../src/manager/rebalance/rebalance-rules.ts'
-import { formatTime } from '../../src/lib/time/clock.ts'
 import t from 'tap'
 import { databaseVolumesOf } from '../../src/api/mounts/database-volumes.ts'
 import type { Task } from '../../src/api/objects.ts'
 import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import type { AssignedTask } from '../../src/api/worker-task.ts'
+import { formatTime } from '../../src/lib/time/clock.ts'
 import { createService } from '../../src/manager/control/services/services.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
+import { movableTasks, obstacleOf } from '../../src/manager/rebalance/rebalance-rules.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { startsFirst } from '../../src/manager/tasks/update-run.ts'
@@ -26,7 +26,13 @@ const PARENT: MountSpec = { Type: 'volume', Source: 'data', Target: '/var/lib/po
 /** The nodes find a server in each running task, and the leader surveys them. */
 async function findServers(c: SmallCluster, databaseTarget = PATH, id = 'db'): Promise<void> {
   for (const task of c.running(id))
-    await c.write([{ kind: 'task-status', taskId: task.id, status: { ...task.status, timestamp: formatTime(c.clock.wallMs()), databaseTarget } }])
+    await c.write([
+      {
+        kind: 'task-status',
+        taskId: task.id,
+        status: { ...task.status, timestamp: formatTime(c.clock.wallMs()), databaseTarget },
+      },
+    ])
   await survey(c)
 }
 
@@ -85,7 +91,9 @@ t.test('each replica waits for its own data', async (t) => {
 t.test('a task that ends with its first report has a successor on its node', async (t) => {
   const c = await start(spec([]))
   const { id, status } = c.running('db')[0]!
-  await c.write([{ kind: 'task-status', taskId: id, status: { ...status, state: 'failed', container: {}, databaseTarget: PATH } }])
+  await c.write([
+    { kind: 'task-status', taskId: id, status: { ...status, state: 'failed', container: {}, databaseTarget: PATH } },
+  ])
   const created = c.events.length
   t.equal(await places(c), 'n1')
   const successor = c.events.slice(created).find(({ new: one }) => one?.kind === 'task' && one.id !== id)?.new
@@ -108,7 +116,10 @@ t.test('these keep nothing', async (t) => {
   const cases: Readonly<Record<string, ServiceSpec>> = {
     drop: labelled({ 'io.swarmctl.image-volumes': 'drop' }),
     'no database': labelled({ 'io.swarmctl.database': 'none' }),
-    'a project, which lists its volumes': labelled({ 'io.swarmctl.image-volumes': 'keep', 'io.swarmctl.first-start': '10m' }),
+    'a project, which lists its volumes': labelled({
+      'io.swarmctl.image-volumes': 'keep',
+      'io.swarmctl.first-start': '10m',
+    }),
     global: { ...spec([]), Mode: { Global: {} } },
     'an anonymous volume of the spec': spec([{ Type: 'volume', Target: PATH }]),
   }

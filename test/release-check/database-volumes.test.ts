@@ -33,12 +33,17 @@ const swarmctl = (line: string): Promise<string> => cluster.swarmctl(n1, ...line
 
 function create(name: string, flags = '--init', command = ''): Promise<string> {
   const offline = '--no-resolve-image -l io.swarmctl.pull-policy=never --update-monitor 1s --restart-delay 1s'
-  return swarmctl(`service create -q --name ${name} --stop-grace-period 1s ${offline} ${flags} store:17 ${command}`.trim())
+  return swarmctl(
+    `service create -q --name ${name} --stop-grace-period 1s ${offline} ${flags} store:17 ${command}`.trim(),
+  )
 }
 
 async function deploy(): Promise<string> {
   const file = join(lab.dir, 'shop.yml')
-  await writeFile(file, 'services: {db: {image: "store:17", init: true, pull_policy: never, deploy: {update_config: {monitor: 1s}}}}')
+  await writeFile(
+    file,
+    'services: {db: {image: "store:17", init: true, pull_policy: never, deploy: {update_config: {monitor: 1s}}}}',
+  )
   return swarmctl(`stack deploy --resolve-image never -c ${file} shop`)
 }
 
@@ -47,7 +52,9 @@ function taskOf(service: string, unlike = ''): Promise<string> {
   return cluster.waitFor(
     `a task of ${service}`,
     async () => {
-      const lines = await swarmctl(`service ps -f desired-state=running --format {{.Node}},{{.ID}},{{.CurrentState}} ${service}`)
+      const lines = await swarmctl(
+        `service ps -f desired-state=running --format {{.Node}},{{.ID}},{{.CurrentState}} ${service}`,
+      )
       const task = /^(.*),Running/m.exec(lines)?.[1]
       return task !== unlike && task
     },
@@ -76,7 +83,8 @@ function untilListed(volume: string): Promise<unknown> {
 }
 
 async function only(host: LabHost): Promise<void> {
-  for (const { name } of lab.hosts) await swarmctl(`node update --availability ${name === host.name ? 'active' : 'pause'} ${name}`)
+  for (const { name } of lab.hosts)
+    await swarmctl(`node update --availability ${name === host.name ? 'active' : 'pause'} ${name}`)
 }
 
 // On a busy machine, a restart of swarmd can take so long that its node counts as down.
@@ -95,7 +103,8 @@ t.test('tasks of the last release take their data along', LONG, async (t) => {
   for (const host of [n2, n1]) await host.restartSwarmd(current)
   await cluster.waitFor('a leader', async () => (await n1.swarmctl(['node', 'ls'])).stdout.includes('Leader'), WAIT_MS)
   await swarmctl('cluster upgrade --finish')
-  for (const name of ['shop_anon-db', ...services.slice(1).map((one) => `anon-${one}`)]) await untilListed(`${name}.pg.data.1`)
+  for (const name of ['shop_anon-db', ...services.slice(1).map((one) => `anon-${one}`)])
+    await untilListed(`${name}.pg.data.1`)
   await deploy()
   t.same(await state(), before, 'neither the upgrade nor an unchanged deployment changes a task or the spec')
 
@@ -108,7 +117,8 @@ t.test('tasks of the last release take their data along', LONG, async (t) => {
   await swarmctl('volume move anon-moved.pg.data.1 n1')
   t.match([await files('moved'), await taskOf('moved')], ['rows', /^n1,/], 'after a move')
   await swarmctl('node update --detach=false --availability drain n2')
-  for (const name of services) t.match([await files(name), await taskOf(name)], ['rows', /^n1,/], `${name} after a drain`)
+  for (const name of services)
+    t.match([await files(name), await taskOf(name)], ['rows', /^n1,/], `${name} after a drain`)
   await swarmctl('service rm crashed moved')
 })
 

@@ -29,7 +29,11 @@ function entryOf(state: TaskState, container = EXITED, Mounts = [databaseVolumeM
 }
 
 /** Whether the step waits at first, and whether it still does when the entry is poked. */
-function waits(entry: TaskEntry, step: Step, keep = (): Promise<void> => Promise.resolve()): Promise<readonly boolean[]> {
+function waits(
+  entry: TaskEntry,
+  step: Step,
+  keep = (): Promise<void> => Promise.resolve(),
+): Promise<readonly boolean[]> {
   return new Promise((resolve) => {
     const handover: DataHandover = new DataHandover({
       executor: { databases: { keep } as Partial<Databases> as Databases },

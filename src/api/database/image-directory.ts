@@ -50,6 +50,9 @@ export function imageDirectory(
 /** Merges spec and image as the engine does: another entry point also ends the image's arguments. */
 function asStarted(container: ContainerSpec, { Entrypoint, Cmd, Env }: ImageConfig): ContainerSpec {
   const { Command = [], Args = [] } = container
-  const ofImage = Command.length === 0 && { Command: [Entrypoint ?? []].flat(), Args: Args.length > 0 ? Args : (Cmd ?? []) }
+  const ofImage = Command.length === 0 && {
+    Command: [Entrypoint ?? []].flat(),
+    Args: Args.length > 0 ? Args : (Cmd ?? []),
+  }
   return { ...container, ...ofImage, Env: [...(Env ?? []), ...(container.Env ?? [])] }
 }

@@ -1,8 +1,8 @@
 // Outside a project, only a database server keeps the data in a `VOLUME` of its image. Docker's clients must see the spec as they have sent
 // it, so the service notes these paths beside its spec, and only its tasks list them as mounts. Pure.
 
-import type { Service } from '../objects.ts'
 import { databaseLabel } from '../database/role.ts'
+import type { Service } from '../objects.ts'
 import { SERVICE } from '../settings/services.ts'
 import { settingValue } from '../settings/setting.ts'
 import type { ContainerSpec, Labels, MountSpec, TaskSpec } from '../spec.ts'

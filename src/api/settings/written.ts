@@ -3,8 +3,8 @@
 import { LEVELS } from '../feature-levels.ts'
 import { ACCESS_LABEL_PREFIX } from '../rbac/remote-access.ts'
 import {
-  FILLED_FROM_LABEL,
   DATABASE_VOLUME_LABEL,
+  FILLED_FROM_LABEL,
   IMAGE_VOLUME_LABEL,
   PROJECT_NODE_ID_LABEL,
   PROJECT_NODE_LABEL,

@@ -1,6 +1,5 @@
 // Every route that swarmd answers itself.
 
-import { waitingFolderRoutes } from './cluster/volumes/waiting-folder-routes.ts'
 import { recoverRoutes } from './cluster/backups/recover-route.ts'
 import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { volumeRestoreRoutes } from './cluster/backups/restore-routes.ts'
@@ -33,6 +32,7 @@ import { swarmRoutes } from './cluster/swarm/swarm-routes.ts'
 import { stackVolumeRoutes } from './cluster/volumes/stack-volumes.ts'
 import { volumeArchiveRoutes } from './cluster/volumes/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volumes/volume-routes.ts'
+import { waitingFolderRoutes } from './cluster/volumes/waiting-folder-routes.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { containerRoutes } from './engine/container-routes.ts'
 import { plainContainerRoutes } from './engine/plain-containers.ts'

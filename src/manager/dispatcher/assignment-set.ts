@@ -1,7 +1,6 @@
 // The assignments that one node has received, and the difference to what it must receive next. Pure bookkeeping for the
 // node's session.
 
-import { withDatabaseMark } from './database-assignment.ts'
 import { DATABASE_LABEL } from '../../api/database/role.ts'
 import type { Assigned, AssignedKey } from '../../api/messages/dispatcher.ts'
 import {
@@ -23,6 +22,7 @@ import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { sharedPlacesOf } from '../tasks/shared-places.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
+import { withDatabaseMark } from './database-assignment.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {

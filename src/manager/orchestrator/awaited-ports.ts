@@ -2,10 +2,10 @@
 // waits until it listens on a published or routed port. Both are guesses from what the other replicas do now. So a task waits only for what
 // another replica offers meanwhile, and no guess keeps a service down. Clients wait for the ports that the last start has opened quickly.
 
-import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited } from '../../api/convergence/slot-task.ts'
+import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
@@ -185,7 +185,10 @@ export class AwaitedPorts {
 
   #versionOf({ spec, specVersion, endpoint, serviceLabels }: Task) {
     const known = this.#byVersion.get(specVersion) ?? {
-      isSameProgram: specsEqual(withoutDatabaseVolumes(spec).ContainerSpec, this.#service.spec.TaskTemplate?.ContainerSpec),
+      isSameProgram: specsEqual(
+        withoutDatabaseVolumes(spec).ContainerSpec,
+        this.#service.spec.TaskTemplate?.ContainerSpec,
+      ),
       named: this.#named(endpoint?.spec, serviceLabels),
     }
     this.#byVersion.set(specVersion, known)

@@ -1,7 +1,7 @@
 // Creates tasks from a service's current spec.
 
-import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Cluster, Service, Task, TaskOrigin, Turn } from '../../api/objects.ts'
 import type { TaskState } from '../../api/spec.ts'

@@ -1,7 +1,6 @@
 // Collects the changes of one pass over a service. A pass writes each task and the service at most once; further changes wait for the next
 // pass, which follows as soon as these changes are applied.
 
-import { withVolumeOfSlot } from '../tasks/database-volumes.ts'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import { type NextImageState, nextImageOn } from '../../api/images/next-image.ts'
@@ -21,6 +20,7 @@ import { tasksInSlotOf } from '../placement/slot-room.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { withVolumeOfSlot } from '../tasks/database-volumes.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'

@@ -1,8 +1,8 @@
 // Stored objects as Docker's JSON, with fields in Docker's order. Specs are stored in Docker's format already
 // (decode.ts and defaults.ts), so they are copied.
 
-import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
 import { followsLostNode } from '../../api/convergence/message-facts.ts'
+import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
 import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { pressureText } from '../../api/nodes/disk-pressure.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'

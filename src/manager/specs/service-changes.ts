@@ -1,6 +1,5 @@
 // Checks a service's spec and builds the transaction that stores it. Requests and releases both write services this way.
 
-import { withInheritedVolumes } from '../tasks/database-volumes.ts'
 import { LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { preStartSteps } from '../../api/hooks/pre-start.ts'
 import { paddedLogin } from '../../api/images/registry-login.ts'
@@ -21,6 +20,7 @@ import { routeLabelsOf } from '../http/route-labels-of.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { withInheritedVolumes } from '../tasks/database-volumes.ts'
 import { hasBeenSingle } from '../tasks/empty-replicas.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'

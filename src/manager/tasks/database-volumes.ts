@@ -1,12 +1,12 @@
 // Decides in which `VOLUME`s of its image a service has a database (api/mounts/database-volumes.ts). Only a node knows what an image
 // starts, so its tasks' reports tell. Pure.
 
-import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { databaseLabel } from '../../api/database/role.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import { allowsDatabaseVolumes, databaseVolumeMount, hasOwnMount } from '../../api/mounts/database-volumes.ts'
 import type { DatabaseVolumes, Service, Task } from '../../api/objects.ts'
 import { DATABASE_VOLUME_LABEL, IMAGE_VOLUME_LABEL } from '../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { slotVolumeName } from '../../api/volumes/project-names.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,7 +1,7 @@
 // Reads the settings for a slot's volumes, such as the number of copies, from the labels of the cluster, the service and its mounts.
 
-import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import type { DataMount, SlotSpec } from '../../api/mounts/data-mounts.ts'
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import type { Service, Volume } from '../../api/objects.ts'
 import type { Labels } from '../../api/spec.ts'
 import { type CopySettings, copySettings } from '../../api/volumes/labels.ts'

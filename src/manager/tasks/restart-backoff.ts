@@ -35,7 +35,10 @@ function isRetried(service: Service | undefined, task: Task): boolean {
   if (!service?.previousSpec || service.specVersion === task.specVersion || task.hasKeptVersion) return false
   // The task's spec never became the previous one if its update did not succeed. A scale, which is no retry, leaves that update paused.
   if (task.specVersion > (service.previousSpecVersion ?? Infinity))
-    return service.updateStatus?.State !== 'paused' && specsEqual(service.spec.TaskTemplate, withoutDatabaseVolumes(task.spec))
+    return (
+      service.updateStatus?.State !== 'paused' &&
+      specsEqual(service.spec.TaskTemplate, withoutDatabaseVolumes(task.spec))
+    )
   const { UpdateConfig: _update, RollbackConfig: _rollback, ...before } = service.previousSpec
   return specsEqual({ ...service.spec, UpdateConfig: undefined, RollbackConfig: undefined }, before)
 }

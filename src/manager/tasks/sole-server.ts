@@ -1,7 +1,7 @@
 // Tells whether a service is a database whose old and new task would have the same directory, so that they must not run at once.
 
-import { databaseVolumesOf, taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import { isPerTask, writtenMounts } from '../../api/mounts/data-mounts.ts'
+import { databaseVolumesOf, taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { MountSpec, ServiceSpec } from '../../api/spec.ts'

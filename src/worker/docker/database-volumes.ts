@@ -27,9 +27,12 @@ export async function withNamedVolumes(
   task: AssignedTask,
   spec: ContainerSpec,
 ): Promise<ContainerSpec> {
-  const own = task.keepsDatabase || databaseVolumesOf(spec).length > 0 ? await mountsFor(engine.docker(), task, spec) : []
+  const own =
+    task.keepsDatabase || databaseVolumesOf(spec).length > 0 ? await mountsFor(engine.docker(), task, spec) : []
   const kept = await withKeptVolumes(engine, task, spec)
-  const others = (kept.Mounts ?? []).filter((one) => isImageVolume(one) && !own.some(({ Target }) => Target === one.Target))
+  const others = (kept.Mounts ?? []).filter(
+    (one) => isImageVolume(one) && !own.some(({ Target }) => Target === one.Target),
+  )
   return withImageVolumes(kept, [...others, ...own])
 }
 

@@ -1,8 +1,8 @@
 // Reads the `VOLUME`s of an image. containerd's store does not download a layer that it has unpacked already, and before Engine 29.1.2 it
 // then shows the image with an empty configuration. A container of the image still gets the real one.
 
-import type { ImageConfig } from '../../api/database/image-directory.ts'
 import type Docker from 'dockerode'
+import type { ImageConfig } from '../../api/database/image-directory.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 

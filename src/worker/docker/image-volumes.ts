@@ -95,7 +95,11 @@ export function isOfStack({ Labels, Options }: Docker.VolumeInspectInfo, stack: 
  * Moves the data of the predecessor's anonymous volume into the named one. The predecessor may still run: its mount follows the directory.
  * If the directory cannot be moved, the task mounts the anonymous volume itself, as Compose does.
  */
-export async function withDataOf(docker: Docker, last: Pick<Docker.ContainerInfo, 'Mounts'> | undefined, mount: NamedMount): Promise<MountSpec> {
+export async function withDataOf(
+  docker: Docker,
+  last: Pick<Docker.ContainerInfo, 'Mounts'> | undefined,
+  mount: NamedMount,
+): Promise<MountSpec> {
   const { Name = '' } = last?.Mounts.find(({ Destination }) => Destination === mount.Target) ?? {}
   const earlier = isAnonymousName(Name) ? await docker.getVolume(Name).inspect().catch(unlessGone) : undefined
   if (!earlier) return mount

@@ -1,9 +1,9 @@
 // Turns the engine's JSON of a container into an ObservedContainer.
 
-import { isAnonymousName } from '../../api/volumes/project-names.ts'
 import type { FailedCheck } from '../../api/observe/task-cause.ts'
 import type { PortConfig } from '../../api/spec.ts'
 import { checkIntervalMs } from '../../api/tasks/early-health.ts'
+import { isAnonymousName } from '../../api/volumes/project-names.ts'
 import { durationMs } from '../../lib/go-text/units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ENDPOINT_PORTS_KEY, portsOf } from '../../overlay/records/driver-options.ts'

@@ -30,7 +30,8 @@ export class DataHandover {
     if (state) return state === 'moving'
     const { executor, poke, log } = this.#options
     // The container of a task that has ended earlier has outdated data.
-    const ends = !isTerminal(status.state) && (step.kind === 'remove' || (step.kind === 'report' && isTerminal(step.state)))
+    const ends =
+      !isTerminal(status.state) && (step.kind === 'remove' || (step.kind === 'report' && isTerminal(step.state)))
     if (!ends || !task || typeof container !== 'object' || container.state !== 'exited') return false
     if (container.volumes !== 'anonymous' || databaseVolumesOf(task.spec.ContainerSpec).length === 0) return false
     const moved = executor.databases.keep?.(task, container.containerId)

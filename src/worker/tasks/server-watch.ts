@@ -1,9 +1,9 @@
 // One database server at a time: if a task is a server, this looks for another one on its directory, before each start and while it runs.
 // The lock file of a server does not help, because it names a process that no other container can see.
 
-import { hasOwnMount } from '../../api/mounts/database-volumes.ts'
 import { databaseLabel } from '../../api/database/role.ts'
 import { mountAt } from '../../api/mounts/data-mounts.ts'
+import { hasOwnMount } from '../../api/mounts/database-volumes.ts'
 import { isOneShotAssignment, writesToMount } from '../../api/object-facts.ts'
 import type { Task } from '../../api/objects.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'

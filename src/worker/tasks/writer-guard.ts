@@ -1,8 +1,6 @@
 // Keeps two containers from writing to the same data: a task waits for the writer before it, and the container of an ended task gives way
 // if somebody has started it again.
 
-import { DataHandover } from './data-handover.ts'
-import type { Step } from './next-step.ts'
 import { overlaps } from '../../api/mounts/bind-sources.ts'
 import { writtenData } from '../../api/mounts/written-places.ts'
 import type { WorkerWait } from '../../api/observe/task-wait.ts'
@@ -12,6 +10,8 @@ import type { Clock } from '../../lib/time/clock.ts'
 import type { Executor, ObservedContainer } from '../executor.ts'
 import { conflictingWriters, type RunningTask, takesOver } from '../volumes/conflicting-writer.ts'
 import { KeyedMutex } from '../volumes/keyed-mutex.ts'
+import { DataHandover } from './data-handover.ts'
+import type { Step } from './next-step.ts'
 import { isSecondServer, mayKeepData, type NodeServers, ServerWatch } from './server-watch.ts'
 import type { StatusReporter } from './status-reporter.ts'
 import { containerRuns, desiredOf, type TaskEntry } from './task-entry.ts'

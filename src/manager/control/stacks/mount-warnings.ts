@@ -1,7 +1,6 @@
 // Warns about mounts that mean something else on several nodes than on one host. Each warning names its remedy.
 
 import { imageDirectory } from '../../../api/database/image-directory.ts'
-import { keepsDatabases } from '../../tasks/database-volumes.ts'
 import { type BindSource, commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { writtenMounts } from '../../../api/mounts/data-mounts.ts'
 import { SCRATCH, unmountedVolumes } from '../../../api/mounts/image-volumes.ts'
@@ -19,6 +18,7 @@ import { withKept } from '../../../planner/plan-stack.ts'
 import { isPlain } from '../../rbac/rules/mount-rules.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeSuitsService } from '../../tasks/constraint.ts'
+import { keepsDatabases } from '../../tasks/database-volumes.ts'
 import { imageOf, isGlobal, isJob, replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { isReadyAndActive } from '../../tasks/slots.ts'
 import { nodesWithImage } from './image-volumes.ts'
@@ -175,7 +175,11 @@ export function imageVolumesOf(
   return Object.fromEntries(entries)
 }
 
-function volumesOfImage(view: StoreView, spec: ServiceSpec, findings: ReadonlyMap<string, NodeFindings>): readonly string[] {
+function volumesOfImage(
+  view: StoreView,
+  spec: ServiceSpec,
+  findings: ReadonlyMap<string, NodeFindings>,
+): readonly string[] {
   if (spec.Labels?.[SERVICE.imageVolumes.label] !== undefined) return []
   const paths = Object.values(imageVolumesOf([spec], findings)).flat()
   const kept = keepsDatabases(view, { spec }) ? databasePaths(view, spec, paths) : []

@@ -12,7 +12,9 @@ import { folderLines } from '../../backup/folder-lines.ts'
 import type { ManagerAccess } from './manager-access.ts'
 
 /** Empty if nothing changes. A list that the managers do not give is named as missing, so that it does not pass for an empty one. */
-export async function comingDefaults(managers: Pick<ManagerAccess, 'featureLevel' | 'get'>): Promise<readonly string[]> {
+export async function comingDefaults(
+  managers: Pick<ManagerAccess, 'featureLevel' | 'get'>,
+): Promise<readonly string[]> {
   const level = await managers.featureLevel()
   if (typeof level === 'number' && (level < OLDEST_LEVEL || level >= LEVELS.folderData)) return []
   const waiting = await managers.get<WaitingFolderJson[]>('/swarmd/waiting-folders')
@@ -30,7 +32,11 @@ export async function comingDefaults(managers: Pick<ManagerAccess, 'featureLevel
 function waitingLines(folders: readonly WaitingFolderJson[]): readonly string[] {
   if (folders.length === 0) return []
   const lines = [...groupBy(folders, ({ Service }) => Service)].map(
-    ([service, own]) => `  ${service}: ${own.map(({ Node, Name }) => `${Node}/${Name}`).sort().join(', ')}`,
+    ([service, own]) =>
+      `  ${service}: ${own
+        .map(({ Node, Name }) => `${Node}/${Name}`)
+        .sort()
+        .join(', ')}`,
   )
   return [
     'With the new features, these services wait for their folder when its node is down or drained:',

@@ -1,7 +1,6 @@
 // `swarmctl cluster upgrade` installs a version on node after node, and pins the feature level. `--rollback` returns to the packages
 // that the nodes had before, and `--finish` ends the pin.
 
-import { comingDefaults } from './coming-defaults.ts'
 import {
   FINISH_COMMAND,
   PIN_LABEL,
@@ -23,6 +22,7 @@ import { isReady } from '../node-state.ts'
 import { stagePackage } from '../package/install-package.ts'
 import { choosePackages, type HostPackage, packageFiles, packageFlag } from '../package/package-source.ts'
 import { nodeOf } from './cluster-state.ts'
+import { comingDefaults } from './coming-defaults.ts'
 import { Fleet, type HostWork, ROLLOUT_FLAGS } from './fleet.ts'
 import * as scripts from './host-scripts.ts'
 import {
