@@ -32,6 +32,7 @@ import { swarmRoutes } from './cluster/swarm/swarm-routes.ts'
 import { stackVolumeRoutes } from './cluster/volumes/stack-volumes.ts'
 import { volumeArchiveRoutes } from './cluster/volumes/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volumes/volume-routes.ts'
+import { waitingFolderRoutes } from './cluster/volumes/waiting-folder-routes.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { containerRoutes } from './engine/container-routes.ts'
 import { plainContainerRoutes } from './engine/plain-containers.ts'
@@ -64,6 +65,7 @@ export function apiRoutes(
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
+    ...waitingFolderRoutes(),
     ...rebalanceRoutes(server),
     ...stopRoutes(server),
     ...jobRoutes(server),

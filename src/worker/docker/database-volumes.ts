@@ -27,9 +27,12 @@ export async function withNamedVolumes(
   task: AssignedTask,
   spec: ContainerSpec,
 ): Promise<ContainerSpec> {
-  const own = task.keepsDatabase || databaseVolumesOf(spec).length > 0 ? await mountsFor(engine.docker(), task, spec) : []
+  const own =
+    task.keepsDatabase || databaseVolumesOf(spec).length > 0 ? await mountsFor(engine.docker(), task, spec) : []
   const kept = await withKeptVolumes(engine, task, spec)
-  const others = (kept.Mounts ?? []).filter((one) => isImageVolume(one) && !own.some(({ Target }) => Target === one.Target))
+  const others = (kept.Mounts ?? []).filter(
+    (one) => isImageVolume(one) && !own.some(({ Target }) => Target === one.Target),
+  )
   return withImageVolumes(kept, [...others, ...own])
 }
 
@@ -86,7 +89,8 @@ async function isChosen(
 
 async function isFree(docker: Docker, { serviceLabels }: Task, { Source }: NamedMount): Promise<boolean> {
   const found = await docker.getVolume(encodeURIComponent(Source)).inspect().catch(unlessGone)
-  return !found || isOfStack(found, serviceLabels[STACK_LABEL])
+  // A volume that was restored by hand has no stack.
+  return !found || isOfStack(found, serviceLabels[STACK_LABEL]) || isOfStack(found, undefined)
 }
 
 function nameAt({ Mounts }: Docker.ContainerInfo, path: string): string | undefined {
