@@ -47,7 +47,9 @@ async function shop(test: Test, volume = 'data:/data', featureLevel?: number) {
     nodes: (key: string): readonly string[] => cluster.tasks(idOf(key)).flatMap(({ nodeId }) => nodeId || []),
     finishMove: async (): Promise<void> => {
       const group = groupOf(store, store.list('volume').find(({ move }) => move)!)
-      await cluster.write(completeMove(store, group, group[0].move!, new Map(), { nowMs: cluster.clock.wallMs(), random }))
+      await cluster.write(
+        completeMove(store, group, group[0].move!, new Map(), { nowMs: cluster.clock.wallMs(), random }),
+      )
       await keep(cluster)
       await served.pass(30_000)
     },
@@ -93,7 +95,10 @@ t.test('a scheduled run fails after a drain has moved the volume, and `status` r
   const cause = /waiting for the volume shop_data, which is on node n2: the constraint node.id==n1/
   t.match(await run('job run shop_backup'), { exitCode: 1, said: cause })
   await served.pass(86_400_000)
-  t.same(cluster.service(idOf('backup')).runs?.history.map(({ outcome }) => outcome), ['succeeded', 'failed', 'failed'])
+  t.same(
+    cluster.service(idOf('backup')).runs?.history.map(({ outcome }) => outcome),
+    ['succeeded', 'failed', 'failed'],
+  )
   const { said } = await run('status')
   t.match(said, 'job shop_backup has failed')
   t.match(said, cause)
@@ -101,7 +106,11 @@ t.test('a scheduled run fails after a drain has moved the volume, and `status` r
 
 t.test('a reader waits for a writer that is deployed with it, and has no volume yet', async (t) => {
   const { compose, run, served, nodes, waiting } = await shop(t)
-  const late = quick({ volumes: ['new:/new'], depends_on: ['slow'], deploy: { placement: { constraints: ['node.id==n1'] } } })
+  const late = quick({
+    volumes: ['new:/new'],
+    depends_on: ['slow'],
+    deploy: { placement: { constraints: ['node.id==n1'] } },
+  })
   const services = { slow: quick(), late, reader: quick({ volumes: ['new:/new:ro'], deploy: ON_N2 }) }
   compose({ services, volumes: { new: {} } })
   await run('stack deploy -d --resolve-image never -c FILE shop')
@@ -114,7 +123,9 @@ t.test('a job waits for files that no service has written', async (t) => {
   const { deploy, cluster, waiting, run } = await shop(t)
   await report(cluster, 'n1', { name: 'shop_data' }, { name: 'dumps', stamp: 's2' })
   await deploy({})
-  await run('service create -d --no-resolve-image --name shop_load --mode replicated-job --constraint node.id==n2 --mount src=dumps,dst=/d,ro ok')
+  await run(
+    'service create -d --no-resolve-image --name shop_load --mode replicated-job --constraint node.id==n2 --mount src=dumps,dst=/d,ro ok',
+  )
   await deploy({})
   t.match(waiting('load'), 'waiting for the volume dumps, which is on node n1')
 })
@@ -143,7 +154,10 @@ for (const mount of ['data:/data', 'data:/data:ro']) {
 
 t.test('`run` of a job goes where the volume is now, or waits', async (t) => {
   const { deploy, run, cluster, served, store, finishMove, idOf } = await shop(t)
-  await deploy({ free: job('data:/data:ro', { placement: {} }), pinned: job('data:/data:ro', { placement: { constraints: ['node.id==n1'] } }) })
+  await deploy({
+    free: job('data:/data:ro', { placement: {} }),
+    pinned: job('data:/data:ro', { placement: { constraints: ['node.id==n1'] } }),
+  })
   await run('volume move --detach shop_data n2')
   await finishMove()
   const start = async (key: string): Promise<string> => {

@@ -10,7 +10,8 @@ import { keep, random, report } from '../manager/support/volume-cluster.ts'
 import { quick, servedProject } from './served-project.ts'
 
 const SHARES = /the replicas of shop_web share the volume shop_uploads.*one node.*\{\{\.Task\.Slot\}\}.*shared storage/
-const SPLIT = /the replicas of shop_web do not share the volume shop_uploads: its data is split between n1\/shop_uploads/
+const SPLIT =
+  /the replicas of shop_web do not share the volume shop_uploads: its data is split between n1\/shop_uploads/
 const HOST_PORT = { ports: [{ target: 80, published: 8080, mode: 'host' }] }
 const GIB = 2 ** 30
 
@@ -24,7 +25,9 @@ async function shop(test: Test, featureLevel?: number) {
   for (const id of ['n2', 'n3']) await cluster.addNode(id)
   for (const { id } of store.list('node')) {
     const Resources = { NanoCPUs: 4e9, MemoryBytes: (id === 'n3' ? 8 : 4) * GIB }
-    await cluster.changeNode(id, ({ description }) => ({ description: { ...description, Resources, VolumeProblem: '' } }))
+    await cluster.changeNode(id, ({ description }) => ({
+      description: { ...description, Resources, VolumeProblem: '' },
+    }))
   }
   const running = (key = 'web') => cluster.running(store.byName('service', `shop_${key}`)?.id ?? '')
   return {
@@ -33,7 +36,10 @@ async function shop(test: Test, featureLevel?: number) {
     running,
     file: (replicas: number, { deploy, ...keys }: Keys = {}, uploads: object = {}, others: object = {}): void =>
       compose({
-        services: { web: quick({ volumes: ['uploads:/uploads'], ...keys, deploy: { replicas, ...deploy } }), ...others },
+        services: {
+          web: quick({ volumes: ['uploads:/uploads'], ...keys, deploy: { replicas, ...deploy } }),
+          ...others,
+        },
         volumes: { uploads },
       }),
     places: async (key = 'web'): Promise<string> => {
@@ -113,7 +119,10 @@ t.test('a renamed service brings its further replicas to the old volume', async 
   file(1)
   await up()
   await survey('n1')
-  compose({ services: { app: quick({ volumes: ['uploads:/uploads'], deploy: { replicas: 3 } }) }, volumes: { uploads: {} } })
+  compose({
+    services: { app: quick({ volumes: ['uploads:/uploads'], deploy: { replicas: 3 } }) },
+    volumes: { uploads: {} },
+  })
   await up('--prune')
   t.equal(await places('app'), 'n1 n1 n1')
 })
@@ -160,7 +169,10 @@ for (const [cause, keys] of [
   ['max_replicas_per_node is 2', { deploy: { placement: { max_replicas_per_node: 2 } } }],
   ['no node has the resources', { deploy: { resources: { reservations: { memory: '3G' } } } }],
   ['the label io.swarmctl.writers=1 allows one writer', { deploy: { labels: { 'io.swarmctl.writers': '1' } } }],
-  ['only one database server runs on a directory', { command: 'postgres', volumes: ['uploads:/var/lib/postgresql/data'] }],
+  [
+    'only one database server runs on a directory',
+    { command: 'postgres', volumes: ['uploads:/var/lib/postgresql/data'] },
+  ],
 ] as const) {
   t.test(`nothing changes if ${cause}`, async (t) => {
     const { file, up, run, store, places } = await shop(t)

@@ -45,7 +45,11 @@ export function exclusionText(
     ? `is on node ${distinctNodeName(view, volume.nodeId)}`
     : 'its writer is about to create on another node'
   const cause = `waiting for ${what}, which ${place}: the constraint ${unmet.map(({ text }) => text).join(' and ')} excludes that node`
-  return [cause, ...moveAdvice(view, task, volumes), ...specAdvice(task, spec, unmet, isFolder(name) ? BINDS_LABEL : VOLUMES_LABEL)].join('; ')
+  return [
+    cause,
+    ...moveAdvice(view, task, volumes),
+    ...specAdvice(task, spec, unmet, isFolder(name) ? BINDS_LABEL : VOLUMES_LABEL),
+  ].join('; ')
 }
 
 function moveAdvice(view: StoreView, task: Task, volumes: readonly Volume[]): readonly string[] {
@@ -68,20 +72,28 @@ function moveAdvice(view: StoreView, task: Task, volumes: readonly Volume[]): re
 }
 
 /** A step and `compose run` take their spec from the files, so an update of the service would not reach them. */
-function specAdvice(task: Task, spec: ServiceSpec, unmet: readonly StoredConstraint[], label: string): readonly string[] {
-  const { Name = '', Labels = {} } = spec
-  const anywhere = `${label}=anywhere`
+function specAdvice(
+  task: Task,
+  spec: ServiceSpec,
+  unmet: readonly StoredConstraint[],
+  label: string,
+): readonly string[] {
+  const { Name = '', Labels = {}, TaskTemplate } = spec
   const update = (...flags: readonly string[]): string =>
     `\`${shellText(['swarmctl', 'service', 'update', '--detach', ...flags, Name])}\``
   const isOfFiles = isRunService(spec) || (task.standsFor !== undefined && !task.oneOff)
+  const anywhere = isOfFiles ? `the service's label ${label}=anywhere` : update('--label-add', `${label}=anywhere`)
+  const without = `${anywhere} lets it run without the data`
+  // A one-off command may have a constraint of its own, for the node of its replica.
+  if (!unmet.every(({ text }) => TaskTemplate?.Placement?.Constraints?.includes(text))) return [without]
+  if (unmet.some(({ pin }) => pin))
+    return [
+      `\`${projectCommand('up', Labels[STACK_LABEL])} --node NODE\` in the project's folder chooses another node`,
+      without,
+    ]
   const owner = isRunService(spec) ? ownerOfRunService(Name) : Name
-  const beside = unmet.some(({ pin }) => pin)
-    ? `\`${projectCommand('up', Labels[STACK_LABEL])} --node NODE\` in the project's folder chooses another node`
-    : isOfFiles
-      ? `without that constraint in the Compose file, ${owner} runs beside the data`
-      : `${update(...unmet.flatMap(({ text }) => ['--constraint-rm', text]))} lets it run beside the data`
-  return [
-    beside,
-    `${isOfFiles ? `the service's label ${anywhere}` : update('--label-add', anywhere)} lets it run without the data`,
-  ]
+  const beside = isOfFiles
+    ? `without that constraint in the Compose file, ${owner} runs beside the data`
+    : `${update(...unmet.flatMap(({ text }) => ['--constraint-rm', text]))} lets it run beside the data`
+  return [beside, without]
 }

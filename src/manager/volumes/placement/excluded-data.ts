@@ -3,16 +3,16 @@
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
-import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../../api/mounts/bind-sources.ts'
+import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
-import { folderMark } from '../../tasks/bind-data.ts'
-import { hadContents } from '../../tasks/folder-ties.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
+import { folderMark } from '../../tasks/bind-data.ts'
 import { nodeSuitsTask, taskConstraints } from '../../tasks/constraint.ts'
+import { hadContents } from '../../tasks/folder-ties.ts'
 import { isGlobal, isJob, replicas } from '../../tasks/service-settings.ts'
 import { type Exclusion, exclusionText } from '../advice/exclusion-text.ts'
 import { comingSpec, companionsOf, sharedMounts } from '../claims/companions.ts'
@@ -33,7 +33,9 @@ export function excludedData(view: StoreView, given: Task): ExcludedData | undef
   const spec = task.standsFor ? comingSpec(view, task) : view.get('service', task.serviceId)?.spec
   if (!spec || isGlobal(spec)) return undefined
   const [exclusion] = [
-    ...dataMounts(task).flatMap((mount) => (needsOthersData(view, task, spec, mount) && ofVolume(view, task, mount)) || []),
+    ...dataMounts(task).flatMap(
+      (mount) => (needsOthersData(view, task, spec, mount) && ofVolume(view, task, mount)) || [],
+    ),
     ...bindSources(task).flatMap((source) => ofFolder(view, task, spec, source) ?? []),
   ]
   if (!exclusion) return undefined
@@ -60,7 +62,12 @@ function ofVolume(view: StoreView, task: Task, mount: DataMount): Exclusion | un
 }
 
 /** Each node has its own files at a path, and a job may be there for those. So only a task that would find none waits. */
-function ofFolder(view: StoreView, task: Task, spec: ServiceSpec, { path, holdsData }: BindSource): Exclusion | undefined {
+function ofFolder(
+  view: StoreView,
+  task: Task,
+  spec: ServiceSpec,
+  { path, holdsData }: BindSource,
+): Exclusion | undefined {
   if (isSystemPath(path) || (holdsData && hasLastingSlot(view, task))) return undefined
   if (labelledToStay(true, {}, spec.Labels, view.cluster()?.spec.Labels) === false) return undefined
   const nodes = suitableNodes(view, task)
