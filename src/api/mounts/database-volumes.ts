@@ -1,16 +1,19 @@
 // Outside a project, only a database server keeps the data in a `VOLUME` of its image. Docker's clients must see the spec as they have sent
 // it, so the service notes these paths beside its spec, and only its tasks list them as mounts. Pure.
 
-import { databaseLabel } from '../database/role.ts'
-import type { Service } from '../objects.ts'
 import { SERVICE } from '../settings/services.ts'
 import { settingValue } from '../settings/setting.ts'
-import type { ContainerSpec, Labels, MountSpec, TaskSpec } from '../spec.ts'
+import type { ContainerSpec, Labels, MountSpec, ServiceSpec, TaskSpec } from '../spec.ts'
 import { DATABASE_VOLUME_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { anonymousVolume } from '../volumes/project-names.ts'
 import { mountAt } from './data-mounts.ts'
 import { imageVolumeMount, unmountedVolumes } from './image-volumes.ts'
+
+interface NotedService {
+  readonly spec: ServiceSpec
+  readonly databaseVolumes?: { readonly paths: readonly string[] } | undefined
+}
 
 export function isDatabaseVolume({ VolumeOptions }: MountSpec): boolean {
   return VolumeOptions?.Labels?.[DATABASE_VOLUME_LABEL] !== undefined
@@ -34,7 +37,7 @@ export function databaseVolumeMount(serviceName: string, labels: Labels | undefi
 export function allowsDatabaseVolumes(labels: Labels = {}): boolean {
   const choice = settingValue(SERVICE.imageVolumes, labels)
   const isOfUp = choice === 'keep' && SERVICE.firstStart.label in labels
-  return choice !== 'drop' && !isOfUp && databaseLabel(labels) !== 'none'
+  return choice !== 'drop' && !isOfUp && settingValue(SERVICE.database, labels) !== 'none'
 }
 
 export function databaseVolumesOf(container: ContainerSpec | undefined): readonly MountSpec[] {
@@ -48,7 +51,7 @@ export function hasOwnMount(spec: TaskSpec, path: string): boolean {
 }
 
 /** The spec of the service's next task. */
-export function taskSpecOf({ spec, databaseVolumes }: Pick<Service, 'spec' | 'databaseVolumes'>): TaskSpec {
+export function taskSpecOf({ spec, databaseVolumes }: NotedService): TaskSpec {
   const { Name = '', Labels, TaskTemplate = {} } = spec
   return databaseVolumes ? withDatabaseVolumes(TaskTemplate, Name, Labels, databaseVolumes.paths) : TaskTemplate
 }

@@ -8,12 +8,12 @@ import type { Task } from '../../api/objects.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
-import type { AssignedTask } from '../../api/worker-task.ts'
+import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 import { keepsDatabases } from '../tasks/database-volumes.ts'
 
 /** It matters only until the task has its container, so a later change of the answer needs no new assignment. */
-export function withDatabaseMark(view: StoreView, task: Task): AssignedTask {
+export function withDatabaseMark(view: StoreView, task: Task): Task & AssignmentMarks {
   const service = compareTaskStates(task.status.state, 'running') < 0 && view.get('service', task.serviceId)
   if (!service || !keepsDatabases(view, service)) return task
   const { olderLevel = Infinity } = view.get('node', task.nodeId) ?? {}

@@ -2,14 +2,14 @@
 // claims the volumes. The controller's keys are service ids.
 
 import { isDeepStrictEqual } from 'node:util'
-import { databaseVolumesOf, withDatabaseVolumes } from '../../../api/mounts/database-volumes.ts'
-import type { Service, Task } from '../../../api/objects.ts'
-import { slotVolumeName } from '../../../api/volumes/project-names.ts'
-import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'
-import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../../store/types.ts'
-import { keepsDatabases, nextDatabaseVolumes, reportedVolume } from '../../tasks/database-volumes.ts'
-import { hasEnded, isRunning } from '../../tasks/slots.ts'
-import { askToFollow } from '../moves/moves.ts'
+import { databaseVolumesOf, withDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
+import type { Service, Task } from '../../api/objects.ts'
+import { slotVolumeName } from '../../api/volumes/project-names.ts'
+import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
+import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
+import { keepsDatabases, nextDatabaseVolumes, reportedVolume } from '../tasks/database-volumes.ts'
+import { hasEnded, isRunning } from '../tasks/slots.ts'
+import { askToFollow } from './moves/moves.ts'
 
 export class DatabaseVolumeKeeper implements Controller {
   readonly name = 'database volume keeper';
