@@ -134,6 +134,13 @@ t.test('a label frees the next task', async (t) => {
   t.same(targets(c.running('db')[0]), [])
 })
 
+t.test('without its label, a running task is tied to its data', async (t) => {
+  const c = await startServer(spec([], 1, { 'io.swarmctl.image-volumes': 'drop' }))
+  await c.update('db', (given) => ({ ...given, Labels: {} }))
+  await survey(c)
+  t.ok(record(c, 'n1', VOLUME))
+})
+
 t.test('updates are stop-first', async (t) => {
   const c = await start({ ...spec([]), UpdateConfig: { Order: 'start-first' } })
   t.ok(startsFirst(c.store, c.service('db')))

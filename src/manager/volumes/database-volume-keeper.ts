@@ -49,7 +49,7 @@ function withMounts(service: Service, task: Task): Transaction | undefined {
   const paths = (service.databaseVolumes?.paths ?? []).filter((path) =>
     task.status.databaseTarget ? path === reportedVolume(task) : hasSameImage,
   )
-  const spec = withDatabaseVolumes(task.spec, task.serviceName, task.serviceLabels, paths)
+  const spec = withDatabaseVolumes(task.spec, task.serviceName, service.spec.Labels, paths)
   return spec === task.spec ? undefined : [updateTo({ ...task, spec })]
 }
 
