@@ -6,6 +6,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { allowsDatabaseVolumes, databaseVolumeMount, hasOwnMount } from '../../api/mounts/database-volumes.ts'
 import type { DatabaseVolumes, Service, Task } from '../../api/objects.ts'
 import { DATABASE_VOLUME_LABEL, IMAGE_VOLUME_LABEL } from '../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { slotVolumeName } from '../../api/volumes/project-names.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { StoreView } from '../store/types.ts'
@@ -59,7 +60,7 @@ export function withInheritedVolumes(view: StoreView, service: Service): Service
   const { Name = '', Labels } = service.spec
   const paths = (keepsDatabases(view, service) ? view.volumesOfService(Name) : []).flatMap(({ spec, slots }) => {
     const path = spec.Labels[DATABASE_VOLUME_LABEL] ?? spec.Labels[IMAGE_VOLUME_LABEL]
-    if (path === undefined) return []
+    if (path === undefined || spec.Labels[STACK_LABEL] !== Labels?.[STACK_LABEL]) return []
     const { Source = '' } = databaseVolumeMount(Name, Labels, path)
     return slots.some(({ slot }) => slotVolumeName(Source, slot) === spec.Name) ? path : []
   })
