@@ -4,6 +4,7 @@
 import type { VolumeBackup } from '../backups/records.ts'
 import type { Labels } from '../spec.ts'
 import type { DatedHostname } from '../stacks/former-hostnames.ts'
+import type { MovedFolder } from './folder-moves.ts'
 import type { Lineage, Reached } from './lineage.ts'
 import type { VolumeRestore, VolumeRestored } from './restore.ts'
 
@@ -72,6 +73,8 @@ export interface VolumeRecord {
   /** ids of nodes on which a user has asked for a fresh copy */
   readonly copyRequests: readonly string[]
   readonly move?: VolumeMove | undefined
+  /** Only for a folder: the last move that has begun to take it, unless it lay in another folder of that move. */
+  readonly movedFolder?: MovedFolder | undefined
   readonly recovery?: VolumeRecovery | undefined
   /** the last few branches that a copy or a snapshot has replaced while their data was lost, the newest first */
   readonly lostBranches?: readonly LostBranch[] | undefined

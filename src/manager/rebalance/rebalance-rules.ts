@@ -1,5 +1,6 @@
 // Rules for rebalancing a service: whether its tasks can be moved at all, and whether they can be moved now.
 
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { formerNodeName } from '../../api/services/service-labels.ts'
 import type { MountSpec } from '../../api/spec.ts'
@@ -63,7 +64,7 @@ export function obstacleOf(
  * because a move creates the new task from them.
  */
 export function movableTasks(view: StoreView, service: Service): readonly Task[] {
-  const { TaskTemplate: template = {}, Labels: serviceLabels = {} } = service.spec
+  const [template, serviceLabels] = [taskSpecOf(service), service.spec.Labels ?? {}]
   const live = view.tasksOfService(service.id).filter(isLive)
   const slots = new Map<number, number>()
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
@@ -75,8 +76,8 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
 }
 
 /** Describes the first two mounts of local disks for a message; empty if the service has no such mounts. */
-function localData({ spec }: Service): string {
-  const local = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isLocal)
+function localData(service: Service): string {
+  const local = (taskSpecOf(service).ContainerSpec?.Mounts ?? []).filter(isLocal)
   const names = local.map((mount) => `${mount.Type ?? 'volume'} ${mount.Source || mount.Target || ''}`)
   return someOf(names, 2)
 }

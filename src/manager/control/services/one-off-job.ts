@@ -141,7 +141,7 @@ function followsVolume(view: StoreView, task: Task): boolean {
 
 /** Refuses the command at once, because its task would wait for the volume for as long as the other writer exists. */
 function requireNoSoleWriter(view: StoreView, service: Service, { serviceName: name, slot }: StandsFor): void {
-  for (const mount of dataMounts(slotOf(service, slot))) {
+  for (const mount of dataMounts(slotOf({ id: service.id, spec: service.spec }, slot))) {
     if (!mount.writes || mount.isBind) continue
     const isWriter = (task: Task): boolean =>
       isLive(task) &&
