@@ -79,6 +79,17 @@ t.test('`volume rm --force` ends the wait, and asks no node', async (t) => {
   }
 })
 
+t.test('a task that has failed long ago does not bring back a folder that was given up', async (t) => {
+  const c = await startDatabase(database(), 'missing')
+  await finds(c, 'n1', 'missing')
+  await c.kill(c.running('db')[0]!)
+  t.equal(await places(c), '')
+  await request(c, removeVolume(maintenanceOf(c), 'n1//srv/pg', true))
+  await places(c)
+  await finds(c, 'n2', 'empty')
+  t.same([await places(c), bindDataProblems(c.store)], ['n2', []])
+})
+
 t.test('`volume use` starts the replica on a copy, and it never returns to the old folder', async (t) => {
   for (const labels of [{}, { 'io.swarmctl.binds': 'stay' }]) {
     for (const leave of ['drain', 'death', 'removal']) {

@@ -89,7 +89,7 @@ t.test('data that no slot returns to blocks no node', async (t) => {
     anywhere: spec([DATA], { 'io.swarmctl.volumes': 'anywhere' }),
     global: { ...spec([DATA]), Mode: { Global: {} } },
     reader: spec([{ ...DATA, ReadOnly: true }]),
-    bind: spec([BIND]),
+    logs: spec([{ ...BIND, Target: '/var/log' }]),
     nfs: spec([nfs]),
   }
   for (const [name, given] of Object.entries(cases)) t.equal(verdicts(await start(given)), 'go go go', name)

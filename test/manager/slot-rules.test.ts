@@ -321,7 +321,7 @@ t.test('a drained replica does not join one that stays with its folder in the sa
   const c = await SmallCluster.start({ nodes: 3 })
   for (const { id } of c.store.list('node'))
     await c.changeNode(id, ({ description }) => ({
-      description: { ...description, BindSources: { '/srv/web': 'local' } },
+      description: { ...description, BindSources: { '/srv/web': 'local' }, BindContents: { '/srv/web': 'same' } },
     }))
   await c.create('web', spec([FOLDER], 2))
   await c.clock.advance(20_000)

@@ -34,6 +34,6 @@ export function dataFolders(slot: SlotSpec, clusterLabels?: Labels): readonly Da
   return [...found.values()]
 }
 
-export function isLogMount({ Target = '' }: MountSpec): boolean {
+function isLogMount({ Target = '' }: MountSpec): boolean {
   return isWithin(posix.resolve('/', Target), '/var/log')
 }

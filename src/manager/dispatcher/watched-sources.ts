@@ -37,7 +37,9 @@ export class WatchedSources {
       passedOverFor !== undefined ||
       slots.some(({ service }) => this.#view.byName('service', service))
     const sources = [...bound, ...this.#view.list('volume').filter(isUsed).flatMap(sourcesOf)]
-    const bindSources = [...new Set(sources.map(({ path }) => path))].sort().slice(0, MAX_BIND_SOURCES)
+    // The many folders of one template must not push the sources of other services beyond the limits.
+    const all = new Set([...[...paths].sort(), ...sources.map(({ path }) => path).sort()])
+    const bindSources = [...all].slice(0, MAX_BIND_SOURCES)
     const written = new Set(sources.flatMap(({ path, holdsData }) => (holdsData ? path : [])))
     const comparedSources = bindSources.filter((path) => written.has(path)).slice(0, MAX_COMPARED_SOURCES)
     this.#lists = { bindSources, comparedSources }

@@ -9,7 +9,6 @@ import { BINDS_LABEL } from '../../../api/volumes/labels.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { isScheduled } from '../../cron/schedule-of.ts'
-import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { folderMark, hasSameFolder, isSharedPath } from '../../tasks/bind-data.ts'
 import { nodeSuitsService } from '../../tasks/constraint.ts'
@@ -19,20 +18,19 @@ import { serviceKind } from '../../tasks/service-settings.ts'
 
 const NAMED_FOLDERS = 3
 
-/** undefined if no folder can tie the service, or if it has only one node anyway. */
+/** undefined if no folder can tie the service, or if its constraints leave it one node anyway. */
 export function failoverLine(view: StoreView, spec: ServiceSpec): string | undefined {
   if (externalHost(spec) || serviceKind(spec) !== 'replicated' || isScheduled(view, spec)) return undefined
-  const whole = wholeView(view)
-  const nodes = whole.list('node').filter((node) => nodeSuitsService(node, spec))
-  if (nodes.length < 2) return undefined
-  const waits = hasFeature(whole.cluster(), 'folderData') || serviceRole(view, spec)?.place !== undefined
+  const nodes = view.list('node').filter((node) => nodeSuitsService(node, spec))
+  if (nodes.length < Math.min(2, view.list('node').length)) return undefined
+  const waits = hasFeature(view.cluster(), 'folderData') || serviceRole(view, spec)?.place !== undefined
   const isEverywhere = (folder: DataFolder): boolean => {
-    const mark = folderMark(nodes[0]!, folder.path)
+    const mark = nodes.length > 1 ? folderMark(nodes[0]!, folder.path) : ''
     return nodes.every(
       (node) => isSharedPath(node, folder.path) || (mark !== EMPTY_FOLDER && hasSameFolder(node, folder, mark)),
     )
   }
-  const folders = dataFolders(slotOf({ id: '', spec }, 1), whole.cluster()?.spec.Labels)
+  const folders = dataFolders(slotOf({ id: '', spec }, 1), view.cluster()?.spec.Labels)
   const always = folders.filter(({ ties }) => ties === 'always')
   const others = folders.filter((folder) => waits && folder.ties === 'with-contents' && !isEverywhere(folder))
   if (always.length + others.length === 0) return undefined

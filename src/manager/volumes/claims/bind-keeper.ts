@@ -10,7 +10,7 @@ import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Service, Task, Volume } from '../../../api/objects.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'
-import { endOfWait } from '../../loop/waits.ts'
+import { ageMs, endOfWait } from '../../loop/waits.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'
 import { folderMark, hasSameFolder, isSharedPath, lastStarted, writtenPaths } from '../../tasks/bind-data.ts'
 import { nodeMeets, nodeSuitsTask, serviceConstraints } from '../../tasks/constraint.ts'
@@ -27,7 +27,7 @@ import {
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { isRefused } from '../../tasks/refused-node.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
-import { isDown, isLive, isReadyAndActive, isRunning } from '../../tasks/slots.ts'
+import { hasEnded, isDown, isLive, isReadyAndActive, isRunning } from '../../tasks/slots.ts'
 import { storedFolders } from '../../tasks/stored-folders.ts'
 import { mountedNames, volumeOfSlot } from '../records/volume-users.ts'
 import { stackOf } from './binding.ts'
@@ -35,6 +35,7 @@ import { FolderEdits } from './folder-edits.ts'
 
 /** Below level 18: how long a replica that may leave its folder waits for a node that is down. */
 const REBOOT_MS = 5 * 60_000
+const JUST_ENDED_MS = 10_000
 
 export class BindKeeper implements Controller {
   readonly name = 'bind keeper';
@@ -68,7 +69,9 @@ export class BindKeeper implements Controller {
     const requeueAtMs = review(view, edits, service, context.nowMs)
     for (const slot of new Set(tasks.map((task) => task.slot))) {
       const task = lastStarted(view, serviceId, slot)
-      if (task) follow(view, edits, service, task)
+      // A task may end before the keeper sees it run. Later, it must not bring back a claim that the operator has given up.
+      if (task && (isCurrent(task) || ageMs(parseTime(task.status.timestamp), context.nowMs) < JUST_ENDED_MS))
+        follow(view, edits, service, task)
     }
     for (const task of tasks) {
       if (isRunning(task)) recordBackedUp(view, edits, service, task)
@@ -107,14 +110,12 @@ function review(view: StoreView, edits: FolderEdits, service: Service, nowMs: nu
 function follow(view: StoreView, edits: FolderEdits, service: Service, task: Task): void {
   const node = view.get('node', task.nodeId)
   if (!node || isDown(node)) return
-  // On a node that takes no successor, a task that has ended must not bring back a claim that the operator has given up.
-  if (!isLive(task) && !(isReadyAndActive(node) && nodeSuitsTask(node, task))) return
   const own = folderClaims(view, task).filter(({ claim }) => claim.service === task.serviceName)
   const borrowed = borrowedFolders(view, task, node.id)
   const isKept = ({ record }: FolderClaim): boolean =>
     record.move !== undefined ||
     (record.nodeId !== node.id &&
-      (borrowed.includes(record) || isReplacing(record) || (!isLive(task) && task.statusVersion < record.meta.version)))
+      (borrowed.includes(record) || isReplacing(record) || (!isCurrent(task) && task.statusVersion < record.meta.version)))
   const folders = claimedFolders(view, task)
   for (const folder of folders) {
     const claims = own.filter((one) => one.folder.path === folder.path)
@@ -184,6 +185,10 @@ function claimForReplica(view: StoreView, edits: FolderEdits, task: Task): void 
   if (folderClaims(view, replica).some(({ claim }) => claim.service === replica.serviceName)) return
   for (const { path } of claimedFolders(view, replica))
     if (!isSharedPath(node, path) && !task.oneOff?.addedSources?.includes(path)) edits.claim(replica, path)
+}
+
+function isCurrent(task: Task): boolean {
+  return isLive(task) && !hasEnded(task)
 }
 
 function hasMounts({ spec }: Service): boolean {

@@ -1,5 +1,6 @@
 // Collects the changes that one pass of the bind keeper makes to the records of folders, because a transaction may write each only once.
 
+import { packChanges } from '../../loop/pack-changes.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { reportedDirectory } from '../../../api/database/source.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
@@ -84,7 +85,7 @@ export class FolderEdits {
       if (!stored) return [{ kind: 'create', object }]
       return isDeepStrictEqual(stored, object) ? [] : [updated(object, {})]
     })
-    return changes.length > 0 ? [changes] : []
+    return packChanges(changes.map((change) => [change]))
   }
 
   #current(record: Volume): Volume {
