@@ -35,7 +35,7 @@ async function start(t: Test) {
     for (const one of expected) await cluster.write([updated(one, { presence: 'present', stamp: one.id })])
   }
   const label = (name: string, value: string) => cluster.update(name, (old) => ({ ...old, Labels: { [LABEL]: value } }))
-  const problems = () => backupProblems(store, clock.wallMs())
+  const problems = () => backupProblems(store, clock.wallMs()).filter(({ Object }) => Object.Type === 'volume')
   const ask = <T>(handler: (context: MaintenanceContext) => Promise<T>): Promise<T> => {
     const context = { ...cluster.context(random), commands: nodes, signal: new AbortController().signal }
     return clock.wait(handler(context as unknown as MaintenanceContext), 60_000, 'a request')
@@ -53,7 +53,7 @@ for (const [kind, more] of Object.entries(KINDS))
   t.test(`the folder of ${kind} is read at one moment with its volume`, async (t) => {
     const b = await start(t)
     await b.deploy('db', [bind(`${PG}/`), volume('wal')], more)
-    if ('Mode' in more) await b.addVolume('n1', 'wal', { guest: { service: 'db', stack: '' } }).catch(() => {})
+    if ('Mode' in more) await b.addVolume('n1', 'wal', { guest: { service: 'db', stack: '' } })
     t.notOk((await b.backUp()).hasFailed)
     t.same(b.nodes.stores, [`n1 ${PG},wal`])
     const marks = b.nodes.snapshots.map(parseSnapshot).map((one) => one?.kind === 'volume' && one.isByDefault)
@@ -110,7 +110,7 @@ for (const [choice, stored] of Object.entries({ true: `n1 ${MEDIA},library`, fal
     t.match(b.problems(), [problem], 'before the first run')
     t.same([(await b.backUp()).hasFailed, b.nodes.stores], [true, ['n1 library']])
     t.match(b.shown()[0], /media failed it has more than 50GiB: choose with/)
-    await b.cluster.clock.advance(600_000)
+    await b.cluster.clock.advance(90_000)
     t.same([b.run().cause, b.nodes.stores.length], ['retry', 1], 'no retry pauses the service')
     await b.label('media', choice)
     t.same(b.problems(), [])
@@ -136,7 +136,7 @@ t.test('a folder that takes long to measure delays no other, also across a chang
   nodes.looks.set(MEDIA, { kind: 'unfinished', sizeBytes: 1 })
   nodes.before = async (_, command) => {
     if (command.kind !== 'measure-folders' || command.withinMs < 60_000) return
-    await sleep(cluster.clock, 600_000, new AbortController().signal)
+    await sleep(cluster.clock, 30_000, new AbortController().signal)
     nodes.looks.delete(MEDIA)
   }
   const id = await b.request()

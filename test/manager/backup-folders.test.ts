@@ -21,6 +21,7 @@ import { places, random, record, waitText } from './support/volume-cluster.ts'
 
 const LABEL = 'io.swarmctl.backup.binds'
 const STORED = { [LABEL]: 'true' }
+const LEFT_OUT = { [LABEL]: 'false' }
 const PATH = '/srv/shop'
 const RUN = { id: 'run', fromIndex: 0 } as BackupRun
 
@@ -92,14 +93,14 @@ t.test('a folder counts as left out only while a service uses it', async (t) => 
     [leftOut(r.c.store, []), volumeTurn(r.c.store, RUN, folder(r), { forNodes: true, forMigration: true })],
     [[], { kind: 'done' }],
   )
-  await r.c.create('shop_other', service([bind(PATH)]))
+  await r.c.create('shop_other', service([bind(PATH)], LEFT_OUT))
   await r.c.clock.advance(30_000)
   t.match(leftOut(r.c.store, []), [{ Name: PATH }])
 })
 
 t.test('a subfolder is stored as a part of its folder, and does not count as left out', async (t) => {
   const r = await start(t, service([bind(`${PATH}/part`), bind(PATH)], STORED))
-  await r.c.create('shop_other', service([bind(`${PATH}/part`)]))
+  await r.c.create('shop_other', service([bind(`${PATH}/part`)], LEFT_OUT))
   await r.c.clock.advance(30_000)
   t.same([due(r), leftOut(r.c.store, [])], [[`n1:${PATH}`], []])
 })
@@ -114,7 +115,7 @@ t.test('a restore stops all tasks that use the folder, and starts none before th
   const r = await start(t)
   const { c } = r
   await c.create('shop_reader', service([bind(`${PATH}/part`, true)]))
-  await c.create('shop_other', service([bind('/srv/media')]))
+  await c.create('shop_other', service([bind('/srv/media')], LEFT_OUT))
   await r.backUp('a')
   r.mark('late')
   const running: string[] = []
@@ -160,7 +161,7 @@ t.test('only an admin overwrites a folder, and only one that a service has backe
   t.equal(r.marks('n1', 'shop_old'), 'a@n1')
   await r.backUp('forged', ({ spec }) => spec.Name === PATH && { name: '/root/.ssh' })
   await t.rejects(r.begin({ Name: '/root/.ssh' }), /no service has the folder/)
-  await r.c.update('shop_web', (old) => ({ ...old, Labels: { [STACK_LABEL]: 'shop' } }))
+  await r.c.update('shop_web', (old) => ({ ...old, Labels: { [STACK_LABEL]: 'shop', ...LEFT_OUT } }))
   await t.rejects(r.begin({ Name: PATH }), /no service has the folder/)
 })
 

@@ -1,5 +1,6 @@
 // Replaces real folders by downloads.
 
+import { execFileSync } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
@@ -79,7 +80,8 @@ t.test('a download that is refused or fails leaves nothing behind', async (t) =>
     download(folder, 3, () => Promise.reject(new Error('the store is down'))),
     /the store is down/,
   )
-  await t.rejects(download(join(parent, 'file')), /is no folder/)
+  execFileSync('mkfifo', [join(root, 'pipe')])
+  await t.rejects(download(join(root, 'pipe')), /is no folder or file/)
   for (const path of [root, join(engine, 'volumes')])
     await t.rejects(download(path), /belongs to the system or to the engine/)
   await t.rejects(existingFolder(join(parent, 'none'), engine), { code: 'VOLUME_MISSING' })

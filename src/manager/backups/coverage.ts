@@ -73,7 +73,9 @@ function coverageOfFolder(view: StoreView, volume: Volume): Coverage {
   const { nodeId, spec } = volume
   const look = lookOf(view, volume)
   if (look?.kind === 'unstorable') return { kind: 'uncovered', reason: look.reason }
-  if (hasNoData(view, volume)) return { kind: 'ignored' }
+  // A source that ends with a slash may have a record under both spellings.
+  const isTwin = (view.volumeAt(nodeId, pathOfFolder(spec.Name)) ?? volume).id !== volume.id
+  if (isTwin || hasNoData(view, volume)) return { kind: 'ignored' }
   if (foldersContaining(view, nodeId, spec.Name).length > 0 || !isUsedFolder(view, volume)) return { kind: 'ignored' }
   return { kind: 'uncovered', reason: bindReason(view, nodeId, spec.Name) }
 }

@@ -1,6 +1,7 @@
 // What `backup recover` makes of a service and its tasks: it starts as if it were new, unless that would repeat work, begin on an empty
 // folder, or let a rehearsal write to the original's storage.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import { bindSources, isWithin, overlaps } from '../../api/mounts/bind-sources.ts'
 import { isInMemory, storageOf } from '../../api/mounts/data-mounts.ts'
 import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
@@ -61,7 +62,7 @@ function startBlockReason(view: StoreView, service: Service, isRehearsal: boolea
   const shared = isRehearsal ? service.spec.TaskTemplate?.ContainerSpec?.Mounts?.find(mayWriteToNetwork) : undefined
   if (shared)
     return `the original cluster may use the storage of its volume ${shared.Source ?? ''} too. Give it another volume`
-  if (!followsBindData(view, service)) return undefined
+  if (!followsBindData(view, service) || waitsForFolders(view, service)) return undefined
   const paths = view
     .volumesOfService(service.spec.Name ?? '')
     .filter((volume) => isFolder(volume.spec.Name) && !hasNoData(view, volume) && !isBackedUp(view, volume, service))
@@ -74,15 +75,21 @@ function startBlockReason(view: StoreView, service: Service, isRehearsal: boolea
     : undefined
 }
 
-/** For services that are not tied to their folders. Those with the label `stay` wait for them as for a volume. */
+/** Whether the service waits for its lost folders as for volumes, so that it needs no start block. */
+export function waitsForFolders(view: StoreView, service: Service): boolean {
+  return hasFeature(view.cluster(), 'folderData') && followsBindData(view, service)
+}
+
+/** For the folders that tie no replica. The others get a notice with their record. */
 function folderNotices(view: StoreView, service: Service): readonly string[] {
   const { Name, Labels } = service.spec
   const waits = !isGlobal(service.spec) && labelledToStay(true, {}, Labels, view.cluster()?.spec.Labels) === true
   const stored = view
     .list('volume')
     .filter((volume) => isBackedUpFolder(view, volume) && (backupOf(view, volume)?.stored || hasNoData(view, volume)))
+  const claimed = waitsForFolders(view, service) ? view.volumesOfService(Name ?? '') : []
   const paths = writtenFolders(service).filter(
-    (path) => !stored.some(({ spec }) => isWithin(path, pathOfFolder(spec.Name))),
+    (path) => ![...stored, ...claimed].some(({ spec }) => isWithin(path, pathOfFolder(spec.Name))),
   )
   if (waits || paths.length === 0) return []
   return [`${Name} writes to ${paths.join(', ')}, which is in no backup. It will start with what a node has there.`]

@@ -1,5 +1,8 @@
 // What `backup recover` makes of the volumes: each gets a restore of its last snapshot, or a notice that says what is missing.
 
+import { folderMark } from '../tasks/bind-data.ts'
+import { slotsUsing } from '../tasks/default-folders.ts'
+import { waitsForFolders } from './recovered-services.ts'
 import type { StoredVolume, VolumeBackup } from '../../api/backups/records.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
@@ -68,7 +71,7 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
   if (isFolder(spec.Name))
     return coverage.kind === 'ignored' && isInStoredFolder(view, stored)
       ? { volume: undefined, notices: [] }
-      : { volume, notices: directoryNotices(view, stored) }
+      : { volume: withLastMark(view, volume), notices: directoryNotices(view, stored) }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
   if (presence === 'expected' && !hasRun) return { volume: undefined, notices: [] }
   const reason =
@@ -180,16 +183,32 @@ function matchingNotice(what: string, name: string, newerId: string): string {
 }
 
 function directoryNotices(view: StoreView, volume: Volume): readonly string[] {
-  if (usersOf(view, volume).length === 0) return []
+  if (waitingServices(view, volume).length === 0) return []
   const what = `The folder ${volume.spec.Name} of ${nodeName(view, volume.nodeId)}`
-  return [`${what} is in no backup. ${remedy(view, volume)}`]
+  const same = withLastMark(view, volume).lastMark ? ' A node that has the same files ends it too.' : ''
+  return [`${what} is in no backup. ${remedy(view, volume)}${same}`]
+}
+
+/** A replica does not wait for a folder if a new node has the same small contents. */
+function withLastMark(view: StoreView, volume: Volume): Volume {
+  const node = view.get('node', volume.nodeId)
+  const lastMark = node && folderMark(node, volume.spec.Name)
+  return lastMark ? { ...volume, lastMark } : volume
+}
+
+/** A folder that other nodes had too ties no replica in the stored state, but those nodes are lost as well. */
+function waitingServices(view: StoreView, volume: Volume): readonly (string | undefined)[] {
+  const ofFolder = isFolder(volume.spec.Name) ? slotsUsing(view, volume) : []
+  const users = [...usersOf(view, volume), ...ofFolder.filter(({ service }) => waitsForFolders(view, service))]
+  return [...new Set(users.map(({ service }) => service.spec.Name))]
 }
 
 function remedy(view: StoreView, volume: Volume): string {
   const { nodeId, spec } = volume
-  const waiting = [...new Set(usersOf(view, volume).map(({ service }) => service.spec.Name))]
+  const waiting = waitingServices(view, volume)
+  const use = isFolder(spec.Name) ? `, and run \`swarmctl volume use NODE/${spec.Name}\`` : ''
   if (waiting.length > 0)
-    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it; \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` ends the wait.`
+    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it${use}; \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` ends the wait.`
   const others = [...new Set(tasksMounting(view, nodeId, [spec.Name]).map(({ serviceName }) => serviceName))]
   return others.length > 0 ? `${others.join(', ')} will start without the data.` : 'No service uses it.'
 }

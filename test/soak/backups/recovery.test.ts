@@ -203,7 +203,7 @@ t.test('the cluster is backed up with its images, each of them once', LONG, asyn
       n1,
       `${create} --name cache ${never} --mount source=cache,target=/c,volume-label=io.swarmctl.backup=false busybox`,
     ),
-    run(n1, `${create} --name files ${never} --mount type=bind,source=${join(work, 'files')},target=/srv busybox`),
+    run(n1, `${create} --name files ${never} --label io.swarmctl.backup.binds=false --mount type=bind,source=${join(work, 'files')},target=/srv busybox`),
     run(
       n1,
       `${create} --name ticks ${never} --mode replicated-job --label io.swarmctl.schedule=@every\t10s busybox true`,
@@ -278,6 +278,8 @@ t.test(
   LONG,
   async (t) => {
     await Promise.all(old.map((host) => host.powerOff()))
+    // All hosts of the lab see this folder, and the same files would end the wait for it.
+    write('files/one', 'other data')
     await interrupted(/^Read the state/, (killClient) => killClient())
     await interrupted(/^Loaded the image/, () => n4.killSwarmd())
     await n4.startSwarmd()
@@ -305,7 +307,7 @@ t.test(
       /notes_app needs a node with node.labels.disk == ssd: run `swarmctl node update --label-add disk=ssd NODE`/,
     )
     t.match(stdout, /Volume cache of n\d is not restored: it has opted out\. cache will wait for it/)
-    t.match(stdout, /files will wait: its data in \S+\/files is in no backup/)
+    t.match(stdout, /The folder \S+\/files of n\d is in no backup\. files will wait/)
     const printed = (command: RegExp): string => command.exec(stdout)?.[0] ?? `no ${command}`
     const obey = (host: LabHost, command: RegExp): Promise<string> =>
       must(['sh', '-c', `${process.execPath} -- ${swarmctlProgram} ${printed(command)}`], {
@@ -327,10 +329,10 @@ t.test(
     await run(n4, 'stack rollback --detach=false notes')
     t.equal(await inTask(n5, 'notes_app', 'sh', '-c', 'echo $VERSION; cat /data/log'), `1\n${migrations}`)
 
-    t.match(await run(n4, 'service ps --no-trunc files'), /waiting for you: its data in \S+ is in no backup/)
+    t.match(await run(n4, 'service ps --no-trunc files'), /which has the directory \S+\/files/)
     t.match(await run(n4, 'service ps --no-trunc cache'), 'which has the volume cache')
     await obey(n4, /volume rm --force [^`]*cache/)
-    await obey(n4, /service update --force files/)
+    await obey(n4, /volume rm --force [^`]*\/files/)
     web.manager = n4
     for (const service of ['cache', 'files']) await web.tasks(service, 1)
     await until('the recovered cluster sends heartbeats', async () => sentBy(n4) > 0)
