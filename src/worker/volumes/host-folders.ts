@@ -13,6 +13,7 @@ import type { Ownership } from '../../api/volumes/folder-moves.ts'
 import { isDownloadId } from '../../api/volumes/restore.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { syncFolder, writeFileDurably } from '../../lib/files/durable-file.ts'
+import { parseMounts } from '../../lib/files/mount-table.ts'
 import { namesIn } from '../../lib/files/names-in.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import {
@@ -250,8 +251,6 @@ export async function resolved(path: string, links = 0): Promise<string> {
 
 /** A mount point cannot be renamed, and a mount below the folder would go with the former contents. */
 export async function mountWithin(path: string): Promise<string | undefined> {
-  const unescaped = (text: string): string =>
-    text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
-  const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n')
-  return lines.map((line) => unescaped(line.split(' ')[4] ?? '')).find((point) => isWithin(point, path))
+  const mounts = parseMounts(await readFile('/proc/self/mountinfo', 'utf8'))
+  return mounts.find(({ point }) => isWithin(point, path))?.point
 }

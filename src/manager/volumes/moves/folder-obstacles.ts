@@ -1,7 +1,7 @@
 // What the store knows against the move of folders, beyond what holds for volumes too (targets.ts). The nodes add what only their disks
 // show (folder-checks.ts).
 
-import { hasFeature } from '../../../api/feature-levels.ts'
+import { LEVELS } from '../../../api/feature-levels.ts'
 import { EMPTY_FOLDER, overlaps } from '../../../api/mounts/bind-sources.ts'
 import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -61,7 +61,7 @@ export function parentObstacle(view: StoreView, group: VolumeGroup, toNodeId: st
 function nodeObstacle(view: StoreView, folders: readonly Volume[], nodeId: string): string {
   const node = view.get('node', nodeId)
   if (!node) return ''
-  if (!hasFeature(node, 'folderMoves')) return 'cannot move folders: upgrade its swarmd'
+  if ((node.olderLevel ?? Infinity) < LEVELS.folderMoves) return 'cannot move folders: upgrade its swarmd'
   for (const { spec } of folders) {
     if (isForeignFolder(node, spec.Name)) return `has ${spec.Name} on shared storage, or as a special file`
     const missing = node.description.MissingDisks?.find((path) => overlaps(path, pathOfFolder(spec.Name)))
