@@ -15,12 +15,12 @@ import { storedServiceSpec } from '../../../api/validation/defaults.ts'
 import { validateServiceSize } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { folderClaims } from '../../tasks/folder-ties.ts'
 import { sharedBindFilter } from '../../placement/shared-binds.ts'
 import { newService, type Writer } from '../../specs/service-changes.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
 import { followsBindData } from '../../tasks/bind-data.ts'
+import { folderClaims } from '../../tasks/folder-ties.ts'
 import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
@@ -141,7 +141,7 @@ function followsVolume(view: StoreView, task: Task): boolean {
 
 /** Refuses the command at once, because its task would wait for the volume for as long as the other writer exists. */
 function requireNoSoleWriter(view: StoreView, service: Service, { serviceName: name, slot }: StandsFor): void {
-  for (const mount of dataMounts(slotOf(service, slot))) {
+  for (const mount of dataMounts(slotOf({ id: service.id, spec: service.spec }, slot))) {
     if (!mount.writes || mount.isBind) continue
     const isWriter = (task: Task): boolean =>
       isLive(task) &&
