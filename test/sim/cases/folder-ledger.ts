@@ -136,7 +136,9 @@ export class FolderLedger {
       const what = `${serviceName}.${slot} starts on ${node.name} with ${found.length} writes in ${name}`
       const others = this.owned.filter(({ last }) => last.name === name)
       if (!writes) {
-        if ((ties(this.#given) || !isFolder(name)) && found.length === 0 && others.length > 0) this.#breach('no-stand-in', what)
+        // A reader of a folder only prefers its node, unless its constraints exclude that.
+        const waits = !isFolder(name) || (ties(this.#given) && Boolean(task.spec.Placement?.Constraints?.length))
+        if (waits && found.length === 0 && others.length > 0) this.#breach('no-stand-in', what)
         continue
       }
       const siblings = others.filter((one) => one.service === serviceName && one.slot !== slot)

@@ -1,10 +1,12 @@
 // The cluster of a folder case, and the commands of swarmctl that its operator gives. Each deliberate act is entered in the ledger.
 
+import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
 import type { Node, Service } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorMessage } from '../../../src/lib/errors.ts'
 import { type Log, silentLog } from '../../../src/lib/log.ts'
 import { removeVolumeOrFolder } from '../../../src/manager/control/volumes/missing-disk.ts'
+import { moveFolder } from '../../../src/manager/control/volumes/move-folder.ts'
 import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts'
 import { moveVolume } from '../../../src/manager/control/volumes/volumes.ts'
 import { BoundedClock } from './bounded-clock.ts'
@@ -106,7 +108,8 @@ export class FolderWorld {
   move(from: CaseNode, name: string, to: string): Promise<string> {
     this.named.add(name)
     const reference = `${from.name}/${name}`
-    return this.command(`volume move ${reference} ${to}`, () => moveVolume(this.cluster.maintenance(), reference, to))
+    const begin = isFolder(name) ? moveFolder : moveVolume
+    return this.command(`volume move ${reference} ${to}`, () => begin(this.cluster.maintenance(), reference, to))
   }
 
   use(node: CaseNode, name: string): Promise<string> {

@@ -12,7 +12,7 @@ export interface Assignment {
   /** the cluster's `rewinds` at that time */
   readonly rewinds: number
   /** whether the feature level then let a reader have an empty volume, if its constraints exclude the data */
-  readonly allowsStandIn: boolean
+  readonly allowsStandIn?: boolean
 }
 
 export class TaskTimes {

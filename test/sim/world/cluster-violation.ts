@@ -23,7 +23,7 @@ export type ClusterProperty =
   | 'a cause reveals no secret'
   | 'every wait has a name'
   | 'placement'
-  | 'a database runs only on its data'
+  | 'a replica runs only on its data'
   | 'one database server at a time'
   | 'a replica with data keeps its host name'
   | 'a replica has one log for each version'
