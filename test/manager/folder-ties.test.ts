@@ -189,19 +189,22 @@ t.test('a replica that was scaled away holds no node, unless it was the last; a 
   t.match(blockers(c), 'directory /srv/pg')
 })
 
-t.test('after each node has rebooted, all replicas run and no problem is left to hold up `cluster reboot`', async (t) => {
-  for (const options of [{ container: WIKI }, { container: WIKI, replicas: 2 }, { replicas: 2 }]) {
-    const c = await startDatabase(database(options), 'copy')
-    await finds(c, 'n3', 'empty')
-    for (const id of ['n1', 'n2', 'n3']) {
-      await c.takeDown(id)
-      await c.clock.advance(600_000)
-      await c.bringBack(id)
-      await places(c)
-      t.same([c.running('db').length, problems(c)], [options.replicas ?? 1, []], id)
+t.test(
+  'after each node has rebooted, all replicas run and no problem is left to hold up `cluster reboot`',
+  async (t) => {
+    for (const options of [{ container: WIKI }, { container: WIKI, replicas: 2 }, { replicas: 2 }]) {
+      const c = await startDatabase(database(options), 'copy')
+      await finds(c, 'n3', 'empty')
+      for (const id of ['n1', 'n2', 'n3']) {
+        await c.takeDown(id)
+        await c.clock.advance(600_000)
+        await c.bringBack(id)
+        await places(c)
+        t.same([c.running('db').length, problems(c)], [options.replicas ?? 1, []], id)
+      }
     }
-  }
-})
+  },
+)
 
 t.test('a global service holds no node', async (t) => {
   const c = await startDatabase({ ...database({ container: WIKI }), Mode: { Global: {} } })

@@ -702,7 +702,9 @@ const UNTIED = { 'io.swarmctl.binds': 'anywhere' }
 
 t.test('a drain does not wait for the end of a task whose engine cannot stop it, unless it writes', async (t) => {
   for (const Mounts of [[], [{ Type: 'bind', Source: '/srv', Target: '/data' }]] as const) {
-    const cluster = await onOneNode(spec(1, {}, { Labels: UNTIED, TaskTemplate: { ContainerSpec: { Image: OLD, Mounts } } }))
+    const cluster = await onOneNode(
+      spec(1, {}, { Labels: UNTIED, TaskTemplate: { ContainerSpec: { Image: OLD, Mounts } } }),
+    )
     const outage = { EngineOutage: 'containers-stay', EngineProblem: 'refused' } as const
     await cluster.changeNode('n1', ({ description }) => ({ description: { ...description, ...outage } }))
     cluster.stallOn('n1')
@@ -716,7 +718,9 @@ t.test('a drain does not wait for the end of a task whose engine cannot stop it,
 
 t.test('the successor of a writer whose engine cannot stop it waits beyond the time limit for a stop', async (t) => {
   const Mounts = [{ Type: 'bind', Source: '/srv', Target: '/data' }] as const
-  const cluster = await onOneNode(spec(1, {}, { Labels: UNTIED, TaskTemplate: { ContainerSpec: { Image: OLD, Mounts } } }))
+  const cluster = await onOneNode(
+    spec(1, {}, { Labels: UNTIED, TaskTemplate: { ContainerSpec: { Image: OLD, Mounts } } }),
+  )
   const [writer] = serving(cluster)
   const outage = { EngineOutage: 'containers-stay', EngineProblem: 'refused' } as const
   await cluster.changeNode('n1', ({ description }) => ({ description: { ...description, ...outage } }))

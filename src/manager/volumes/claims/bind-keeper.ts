@@ -115,7 +115,9 @@ function follow(view: StoreView, edits: FolderEdits, service: Service, task: Tas
   const isKept = ({ record }: FolderClaim): boolean =>
     record.move !== undefined ||
     (record.nodeId !== node.id &&
-      (borrowed.includes(record) || isReplacing(record) || (!isCurrent(task) && task.statusVersion < record.meta.version)))
+      (borrowed.includes(record) ||
+        isReplacing(record) ||
+        (!isCurrent(task) && task.statusVersion < record.meta.version)))
   const folders = claimedFolders(view, task)
   for (const folder of folders) {
     const claims = own.filter((one) => one.folder.path === folder.path)

@@ -1,12 +1,12 @@
 // Collects the changes that one pass of the bind keeper makes to the records of folders, because a transaction may write each only once.
 
-import { packChanges } from '../../loop/pack-changes.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { reportedDirectory } from '../../../api/database/source.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import type { VolumeRecord, VolumeSlot } from '../../../api/volumes/record.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
+import { packChanges } from '../../loop/pack-changes.ts'
 import type { Change, StoreView, Transaction } from '../../store/types.ts'
 import { isBackedUpFolder } from '../../tasks/default-folders.ts'
 import { awaitsFirstUse } from '../../tasks/folder-ties.ts'
