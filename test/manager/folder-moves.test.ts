@@ -24,7 +24,9 @@ const SETTLE_MS = 40_000
 function service(Name: string, mounts: string, more: ServiceSpec = {}): ServiceSpec {
   const Mounts = mounts.split(' ').map((text, at): MountSpec => {
     const [Source = '', mode] = text.split(':')
-    const kind = Source.startsWith('/') ? { Type: 'bind', BindOptions: { CreateMountpoint: true } } as const : { Type: 'volume' } as const
+    const kind = Source.startsWith('/')
+      ? ({ Type: 'bind', BindOptions: { CreateMountpoint: true } } as const)
+      : ({ Type: 'volume' } as const)
     const labels = mode === 'copied' && { VolumeOptions: { Labels: { 'io.swarmctl.copies': '1' } } }
     return { ...kind, ...labels, Source, Target: `/data${at}`, ReadOnly: mode === 'ro' }
   })
@@ -41,9 +43,14 @@ async function start(...specs: readonly ServiceSpec[]) {
   const [n1, n2, n3] = cluster.nodes as [CaseNode, CaseNode, CaseNode]
   const settle = (): Promise<void> => clock.advance(SETTLE_MS)
   /** Resolves with the refusal; empty if there is none. */
-  const command = (work: Promise<unknown>): Promise<string> => clock.wait(work.then(() => '', errorMessage), SETTLE_MS)
+  const command = (work: Promise<unknown>): Promise<string> =>
+    clock.wait(
+      work.then(() => '', errorMessage),
+      SETTLE_MS,
+    )
   const deploy = (spec: ServiceSpec): Promise<string> => command(createService(cluster.request(), spec, ''))
-  const setAvailability = (name: string, Availability: 'active' | 'pause' | 'drain') => command(changeNode(cluster, name, { Availability }))
+  const setAvailability = (name: string, Availability: 'active' | 'pause' | 'drain') =>
+    command(changeNode(cluster, name, { Availability }))
   cluster.start()
   await clock.advance(1_000)
   for (const name of ['n2', 'n3']) await setAvailability(name, 'pause')
@@ -56,40 +63,93 @@ async function start(...specs: readonly ServiceSpec[]) {
   for (const name of ['n2', 'n3']) await setAvailability(name, 'active')
   await settle()
   return {
-    cluster, clock, store, n1, n2, n3, settle, command, deploy, setAvailability,
+    cluster,
+    clock,
+    store,
+    n1,
+    n2,
+    n3,
+    settle,
+    command,
+    deploy,
+    setAvailability,
     move: (path = WIKI, to = 'n2') => command(moveFolder(cluster.maintenance(), `n1/${path}`, to)),
     record: (): Volume => store.volumesNamed(WIKI)[0]!,
-    moving: () => store.list('volume').flatMap(({ spec, move }) => (move ? spec.Name : [])).sort(),
-    places: () => store.list('task').flatMap(({ serviceName, nodeId, status }) => (status.state === 'running' ? `${serviceName}@${nodeId}` : [])).sort().join(' '),
+    moving: () =>
+      store
+        .list('volume')
+        .flatMap(({ spec, move }) => (move ? spec.Name : []))
+        .sort(),
+    places: () =>
+      store
+        .list('task')
+        .flatMap(({ serviceName, nodeId, status }) => (status.state === 'running' ? `${serviceName}@${nodeId}` : []))
+        .sort()
+        .join(' '),
   }
 }
 
 const namesOn = ({ folders }: CaseNode): readonly string[] =>
-  folders.all().flatMap(([path]) => (path.startsWith(WIKI) ? path.replace(/-\d{8}-\d{6}/, '') : [])).sort()
+  folders
+    .all()
+    .flatMap(([path]) => (path.startsWith(WIKI) ? path.replace(/-\d{8}-\d{6}/, '') : []))
+    .sort()
 const idsIn = ({ folders }: CaseNode, prefix: string): readonly string[] =>
   folders.all().flatMap(([path, writes]) => (path.startsWith(prefix) ? writes.map(({ id }) => id) : []))
 
 t.test('a folder moves with its volume, its writers and its readers, and both old folders are kept', async (t) => {
-  const { n1, n2, move, settle, places, store } = await start(service('wiki', `${WIKI} index`), service('cron', WIKI), service('search', `${WIKI}:ro`))
+  const { n1, n2, move, settle, places, store } = await start(
+    service('wiki', `${WIKI} index`),
+    service('cron', WIKI),
+    service('search', `${WIKI}:ro`),
+  )
   n2.folders.set(WIKI, [{ id: 'other', name: WIKI, wallMs: 0 }])
   t.equal(await move(), '')
   await settle()
   t.equal(places(), 'cron@n2 search@n2 wiki@n2')
-  t.same([namesOn(n1), namesOn(n2), idsIn(n2, `${WIKI}.replaced`)], [[`${WIKI}.moved`], [WIKI, `${WIKI}.replaced`], ['other']])
+  t.same(
+    [namesOn(n1), namesOn(n2), idsIn(n2, `${WIKI}.replaced`)],
+    [[`${WIKI}.moved`], [WIKI, `${WIKI}.replaced`], ['other']],
+  )
   const old = idsIn(n1, WIKI)
-  t.same(n2.folders.at(WIKI)?.slice(0, old.length).map(({ id }) => id), old)
-  t.same([...store.volumesNamed(WIKI), ...store.volumesNamed('index')].map(({ nodeId }) => nodeId), ['n2', 'n2'])
+  t.same(
+    n2.folders
+      .at(WIKI)
+      ?.slice(0, old.length)
+      .map(({ id }) => id),
+    old,
+  )
+  t.same(
+    [...store.volumesNamed(WIKI), ...store.volumesNamed('index')].map(({ nodeId }) => nodeId),
+    ['n2', 'n2'],
+  )
 })
 
-t.test('a parent, its other parts and the other folders of their replicas go along, but not logs or neighbours', async (t) => {
-  const logs = service('pages', `${WIKI}/pages /srv/keys /srv/logs`)
-  const Mounts = logs.TaskTemplate!.ContainerSpec!.Mounts!.map((one) => (one.Source === '/srv/logs' ? { ...one, Target: '/var/log/app' } : one))
-  const pages = { ...logs, TaskTemplate: { ContainerSpec: { Image: 'main:v0', Mounts } } }
-  const { move, moving, store } = await start(pages, service('all', WIKI), service('files', `${WIKI}/files`), service('shop', `${WIKI}2`))
-  t.equal(await move(`${WIKI}/files/`), '')
-  t.same(moving(), ['/srv/keys', WIKI, `${WIKI}/files`, `${WIKI}/pages`])
-  t.same(store.list('volume').flatMap(({ spec, movedFolder }) => (movedFolder ? spec.Name : [])).sort(), ['/srv/keys', WIKI])
-})
+t.test(
+  'a parent, its other parts and the other folders of their replicas go along, but not logs or neighbours',
+  async (t) => {
+    const logs = service('pages', `${WIKI}/pages /srv/keys /srv/logs`)
+    const Mounts = logs.TaskTemplate!.ContainerSpec!.Mounts!.map((one) =>
+      one.Source === '/srv/logs' ? { ...one, Target: '/var/log/app' } : one,
+    )
+    const pages = { ...logs, TaskTemplate: { ContainerSpec: { Image: 'main:v0', Mounts } } }
+    const { move, moving, store } = await start(
+      pages,
+      service('all', WIKI),
+      service('files', `${WIKI}/files`),
+      service('shop', `${WIKI}2`),
+    )
+    t.equal(await move(`${WIKI}/files/`), '')
+    t.same(moving(), ['/srv/keys', WIKI, `${WIKI}/files`, `${WIKI}/pages`])
+    t.same(
+      store
+        .list('volume')
+        .flatMap(({ spec, movedFolder }) => (movedFolder ? spec.Name : []))
+        .sort(),
+      ['/srv/keys', WIKI],
+    )
+  },
+)
 
 t.test('a reader of a parent follows once the target has that parent', async (t) => {
   const { n2, move, settle, places } = await start(service('php', `${WIKI}/uploads`), service('web', `${WIKI}:ro`))
@@ -102,12 +162,18 @@ t.test('a reader of a parent follows once the target has that parent', async (t)
 })
 
 t.test('no drain, rebalancing, gathering or move of a volume takes a folder or its volume', async (t) => {
-  const { cluster, store, n1, command, deploy, settle, setAvailability, move, moving, places } = await start(service('wiki', `${WIKI} index`), service('search', 'index'))
+  const { cluster, store, n1, command, deploy, settle, setAvailability, move, moving, places } = await start(
+    service('wiki', `${WIKI} index`),
+    service('search', 'index'),
+  )
   const seen = new Set<string>()
   store.subscribe(() => {
     for (const name of moving()) seen.add(name)
   })
-  t.match(await command(moveVolume(cluster.request(), 'index', 'n2')), `\`swarmctl volume move n1/${WIKI} n2\`, which moves both`)
+  t.match(
+    await command(moveVolume(cluster.request(), 'index', 'n2')),
+    `\`swarmctl volume move n1/${WIKI} n2\`, which moves both`,
+  )
   await command(rebalance(cluster, true))
   const onN3 = { TaskTemplate: { Placement: { Constraints: ['node.id==n3'] } } }
   await deploy(service('reports', 'reports', onN3))
@@ -135,7 +201,11 @@ t.test('a volume beside a folder keeps getting copies, but none takes over', asy
 t.test('what cannot work is refused before any change', async (t) => {
   const pinned = { TaskTemplate: { Placement: { Constraints: ['node.id==n1'] } } }
   const { cluster, store, n1, n2, move, moving, command, deploy, settle } = await start(
-    service('wiki', WIKI), service('system', '/etc/ssh'), service('disk', '/mnt/disk'), service('shop', '/srv/shop'), service('pinned', '/srv/shop:ro', pinned),
+    service('wiki', WIKI),
+    service('system', '/etc/ssh'),
+    service('disk', '/mnt/disk'),
+    service('shop', '/srv/shop'),
+    service('pinned', '/srv/shop:ro', pinned),
   )
   t.match(await move('/etc/ssh'), '/etc/ssh belongs to the system')
   t.match(await move('/mnt/disk'), /is a mount point.*`swarmctl volume use n2\/\/mnt\/disk`/)
@@ -145,9 +215,16 @@ t.test('what cannot work is refused before any change', async (t) => {
   await settle()
   t.match(await move(WIKI, 'n3'), 'rival writes to files of its own there')
   const featureLevel = LEVELS.folderMoves - 1
-  await command(cluster.request().proposer.propose([updateTo({ ...store.get('node', 'n2')!, olderLevel: featureLevel })]))
+  await command(
+    cluster.request().proposer.propose([updateTo({ ...store.get('node', 'n2')!, olderLevel: featureLevel })]),
+  )
   t.match(await move(), 'node n2 cannot move folders: upgrade its swarmd')
-  store.restore(store.index, OBJECT_KINDS.flatMap((kind) => store.list(kind)).map((one) => (one.kind === 'cluster' ? { ...one, featureLevel } : one)))
+  store.restore(
+    store.index,
+    OBJECT_KINDS.flatMap((kind) => store.list(kind)).map((one) =>
+      one.kind === 'cluster' ? { ...one, featureLevel } : one,
+    ),
+  )
   t.match(await move(), 'the move of a folder needs feature level 18')
   t.same([moving(), namesOn(n1), namesOn(n2)], [[], [WIKI], []])
 })
@@ -156,7 +233,12 @@ t.test('a service that begins to use a part of the folder ends the move', async 
   const { store, n1, move, settle, record, cluster, command } = await start(service('wiki', WIKI))
   await move()
   const { slots } = record()
-  const part = newVolume('part', { spec: { Name: `${WIKI}/part`, Labels: {} }, nodeId: 'n1', storage: 'fixed', slots: [{ ...slots[0]!, service: 'late' }] })
+  const part = newVolume('part', {
+    spec: { Name: `${WIKI}/part`, Labels: {} },
+    nodeId: 'n1',
+    storage: 'fixed',
+    slots: [{ ...slots[0]!, service: 'late' }],
+  })
   await command(cluster.request().proposer.propose([{ kind: 'create', object: part }]))
   await settle()
   t.match(record(), { nodeId: 'n1', problem: { message: /late has begun to use its files/ } })
@@ -173,8 +255,19 @@ const STEPS: Readonly<Record<string, (folder: Volume, target: CaseNode) => boole
 
 for (const [step, isReached] of Object.entries(STEPS)) {
   t.test(`a power cut or a stop at the step "${step}" leaves one folder, with all writes`, async (t) => {
-    for (const [victim, offMs] of [['n1', 2_000], ['n1', 90_000], ['n2', 2_000], ['n2', 90_000], ['leader', 10_000], ['user', 0]] as const) {
-      const { cluster, clock, n1, n2, move, record, places, command, store } = await start(service('wiki', `${WIKI} index`), service('search', `${WIKI}:ro`), service('cron', WIKI))
+    for (const [victim, offMs] of [
+      ['n1', 2_000],
+      ['n1', 90_000],
+      ['n2', 2_000],
+      ['n2', 90_000],
+      ['leader', 10_000],
+      ['user', 0],
+    ] as const) {
+      const { cluster, clock, n1, n2, move, record, places, command, store } = await start(
+        service('wiki', `${WIKI} index`),
+        service('search', `${WIKI}:ro`),
+        service('cron', WIKI),
+      )
       n2.folders.set(WIKI, [{ id: 'other', name: WIKI, wallMs: 0 }])
       await move()
       for (let waitedMs = 0; !isReached(record(), n2) && waitedMs < SETTLE_MS; waitedMs++) await clock.advance(1)
@@ -201,7 +294,13 @@ for (const [step, isReached] of Object.entries(STEPS)) {
           index: store.volumesNamed('index').map(({ nodeId }) => nodeId),
           leftBehind: record().leftBehind,
         },
-        { places: `cron@${home.name} search@${home.name} wiki@${home.name}`, lost: ['other'], second: [], index: [home.name], leftBehind: [] },
+        {
+          places: `cron@${home.name} search@${home.name} wiki@${home.name}`,
+          lost: ['other'],
+          second: [],
+          index: [home.name],
+          leftBehind: [],
+        },
         `${victim}, for ${offMs} ms: on ${home.name}`,
       )
     }

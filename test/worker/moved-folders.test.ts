@@ -1,6 +1,15 @@
 // A node's part in the move of a folder, on real files: the checks before it, the switch on the target, and the renaming on the source.
 
-import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { Command } from '../../src/api/volumes/commands.ts'
@@ -17,8 +26,17 @@ function start(t: Test) {
   const folders = new HostFolders(join(engine, 'folders'), engine, new SystemClock())
   const check = (names: readonly string[], more: Partial<Command<'check-folders'>> = {}) =>
     checkFolders({ kind: 'check-folders', folders: names, others: [], ...more }, engine, new SystemClock())
-  const receive = async (name: string, folder: Command<'receive'>['folder'] = { isFile: false, parents: [] }): Promise<void> => {
-    const directory = await folders.receiving({ kind: 'receive', volume: { id, name, stamp: '' }, keep: 0, isLive: false, folder })
+  const receive = async (
+    name: string,
+    folder: Command<'receive'>['folder'] = { isFile: false, parents: [] },
+  ): Promise<void> => {
+    const directory = await folders.receiving({
+      kind: 'receive',
+      volume: { id, name, stamp: '' },
+      keep: 0,
+      isLive: false,
+      folder,
+    })
     writeFileSync(join(directory, 'data', folder.isFile ? SINGLE_FILE : 'rows'), 'new')
   }
   return { root, engine, srv, shop, folders, check, receive }
@@ -29,8 +47,14 @@ const text = (...path: readonly string[]): string => readFileSync(join(...path),
 t.test('a check tells what is at each path, and its size', async (t) => {
   const { srv, check } = start(t)
   chmodSync(srv, 0o750)
-  const found = await check(['shop', 'empty', 'file', 'none'].map((name) => join(srv, name)), { measures: true })
-  t.same(found.map(({ kind }) => kind), ['folder', 'empty', 'file', 'missing'])
+  const found = await check(
+    ['shop', 'empty', 'file', 'none'].map((name) => join(srv, name)),
+    { measures: true },
+  )
+  t.same(
+    found.map(({ kind }) => kind),
+    ['folder', 'empty', 'file', 'missing'],
+  )
   t.ok(found[0]!.diskBytes > 0)
   t.equal(found[0]!.parents[0]?.mode, 0o750)
 })
@@ -38,7 +62,15 @@ t.test('a check tells what is at each path, and its size', async (t) => {
 t.test('folders of the system and the engine are refused, also behind a link', async (t) => {
   const { root, engine, srv, check } = start(t)
   symlinkSync('/etc', join(srv, 'link'))
-  for (const path of ['/etc', '/etc/ssh', '/usr/lib/x', '/var/lib/swarmd', root, join(engine, 'volumes'), join(srv, 'link')])
+  for (const path of [
+    '/etc',
+    '/etc/ssh',
+    '/usr/lib/x',
+    '/var/lib/swarmd',
+    root,
+    join(engine, 'volumes'),
+    join(srv, 'link'),
+  ])
     await t.rejects(check([path]), { code: 'FOLDER_FIXED', message: /belongs to the system/ }, path)
 })
 
@@ -87,7 +119,10 @@ t.test('a file replaces a file, and missing parents get the modes of the source'
     t.equal(text(path), 'new')
   }
   t.equal(text(srv, 'file.replaced'), 'old')
-  t.same(['a/b', 'a'].map((name) => statSync(join(srv, name)).mode & 0o777), [0o750, 0o711])
+  t.same(
+    ['a/b', 'a'].map((name) => statSync(join(srv, name)).mode & 0o777),
+    [0o750, 0o711],
+  )
 })
 
 t.test('a repeated renaming leaves a new folder of that name alone', async (t) => {
@@ -106,5 +141,8 @@ t.test('a folder behind a link is renamed there, and can come back', async (t) =
   await receive(shop)
   await folders.seal(id)
   await folders.install(id, join(root, 'real.replaced'))
-  t.same([text(shop, 'rows'), text(root, 'real.moved/rows'), readdirSync(srv)], ['new', 'old', ['empty', 'file', 'shop']])
+  t.same(
+    [text(shop, 'rows'), text(root, 'real.moved/rows'), readdirSync(srv)],
+    ['new', 'old', ['empty', 'file', 'shop']],
+  )
 })

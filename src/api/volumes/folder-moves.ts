@@ -1,7 +1,6 @@
 // What leader and nodes say to each other about the move of a folder. The target stores the files as it stores the download of a restore:
 // beside the folder, under an id of their own (restore.ts).
 
-import { isStorableFolder, pathOfFolder } from '../mounts/stored-folders.ts'
 import { downloadId } from './restore.ts'
 
 /** What a move does with an outermost folder. The records of the folders inside it have none of this, because their files travel with it. */
@@ -30,14 +29,6 @@ export interface Ownership {
   readonly uid: number
   readonly gid: number
   readonly mode: number
-}
-
-/** A backup only reads these, but a machine does not run on after they were renamed. */
-const OF_RUNNING_MACHINE =
-  /^\/(boot|s?bin|lib\w*|usr\/(s?bin|lib\w*)|etc\/(ssh|systemd|docker|swarmd)|var\/lib\/(swarmd|containerd|dpkg|rpm|systemd))(\/|$)/
-
-export function isMovableFolder(name: string): boolean {
-  return isStorableFolder(name) && !OF_RUNNING_MACHINE.test(pathOfFolder(name))
 }
 
 /** The id under which the target stores the files of a folder during this move. */

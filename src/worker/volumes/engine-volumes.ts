@@ -219,7 +219,8 @@ export class EngineVolumes implements NodeVolumes {
     const id = arrivalId(name, stamp)
     return this.#disk.withCopies(id, async () => {
       const { folders } = await this.#disk.open()
-      if (stamp !== '' && !(await folders.isInstalled(id))) return
+      // Without the download, an `install` of the abandoned move that arrives late changes nothing.
+      if (stamp !== '' && !(await folders.isInstalled(id))) return folders.drop(id)
       await this.#containers.requireUnwritten([name])
       await folders.setAside(name, keepAs)
       this.#options.onRemoval?.()

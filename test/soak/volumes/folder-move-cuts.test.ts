@@ -48,7 +48,9 @@ async function serverOn(host: LabHost): Promise<string | undefined> {
 /** What the server on the host has answered; undefined if there is none, or if it has failed. */
 async function sql(host: LabHost, statement: string): Promise<string | undefined> {
   const id = await serverOn(host)
-  const { code, stdout = '' } = id ? await host.docker(['exec', id, 'sh', '-c', `${PSQL} -c "${statement}"`]) : { code: 1 }
+  const { code, stdout = '' } = id
+    ? await host.docker(['exec', id, 'sh', '-c', `${PSQL} -c "${statement}"`])
+    : { code: 1 }
   return code === 0 ? `${stdout}\n` : undefined
 }
 
@@ -57,7 +59,9 @@ async function keepWriting(host: LabHost, acknowledged: string[], signal: AbortS
   const insert = `echo 'insert into orders values (gen_random_uuid()) returning id \\watch 0.02' | PGAPPNAME=writer ${PSQL}`
   while (!signal.aborted) {
     const id = await serverOn(host)
-    const { stdout = '' } = id ? await host.docker(['exec', id, 'sh', '-c', insert], { timeoutMs: 3 * DEADLINE_MS }) : {}
+    const { stdout = '' } = id
+      ? await host.docker(['exec', id, 'sh', '-c', insert], { timeoutMs: 3 * DEADLINE_MS })
+      : {}
     acknowledged.push(...(stdout.match(/^[0-9a-f-]{36}$/gm) ?? []))
     await setTimeout(300)
   }
@@ -121,7 +125,9 @@ for (const [step, isReached] of Object.entries(STEPS)) {
       })
       const end = "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'writer'"
       await waitFor('the writers end', async () => (await sql(home, end)) !== undefined && hasEnded, DEADLINE_MS)
-      const rows = new Set((await waitFor('the rows', () => sql(home, 'select id from orders'), DEADLINE_MS)).split('\n'))
+      const rows = new Set(
+        (await waitFor('the rows', () => sql(home, 'select id from orders'), DEADLINE_MS)).split('\n'),
+      )
       const lost = acknowledged.filter((id) => !rows.has(id))
       t.ok(acknowledged.length > 0)
       t.same(lost, [], `the ${home === target ? 'target' : 'source'} has all ${acknowledged.length} acknowledged rows`)

@@ -59,19 +59,32 @@ t.test('a folder moves with its volume, and with the services that bind a parent
     wiki_reader: bind('home/wiki/pages/old', ',ro'),
   })
   await swarmctl('exec wiki_pages -- touch /index/terms')
-  t.match(await n1.swarmctl(['volume', 'move', 'wiki_index', 'n3']), { code: 1, stderr: `\`swarmctl volume move n2/${srv}/home/wiki` })
+  t.match(await n1.swarmctl(['volume', 'move', 'wiki_index', 'n3']), {
+    code: 1,
+    stderr: `\`swarmctl volume move n2/${srv}/home/wiki`,
+  })
 
   const moved = await move('home/wiki/pages/')
   t.comment(moved.stderr + moved.stdout)
-  t.match(moved, { code: 0, stderr: `${srv}/home/wiki, wiki_index`, stdout: `keeps the old one as ${srv}/home/wiki.moved-` })
+  t.match(moved, {
+    code: 0,
+    stderr: `${srv}/home/wiki, wiki_index`,
+    stdout: `keeps the old one as ${srv}/home/wiki.moved-`,
+  })
   t.equal(await shell(n3, look), before)
   await waitFor('all run on n3', async () => (await running(n3, 'wiki_')).length === 3, DEADLINE_MS)
-  t.same([await running(n2, 'wiki_'), await swarmctl('exec wiki_pages -- ls /index').then((out) => out.trim())], [[], 'terms'])
+  t.same(
+    [await running(n2, 'wiki_'), await swarmctl('exec wiki_pages -- ls /index').then((out) => out.trim())],
+    [[], 'terms'],
+  )
   const kept = await renamed(n2, 'home', 'wiki.moved-')
   t.notOk(existsSync(disks.of(n2, 'home/wiki')))
 
   await shell(n2, `mkdir ${srv}/home/wiki; echo other >${srv}/home/wiki/own`)
-  t.match(await move('home/wiki', n3, n2), { code: 0, stdout: `What node n2 had there is kept as ${srv}/home/wiki.replaced-` })
+  t.match(await move('home/wiki', n3, n2), {
+    code: 0,
+    stdout: `What node n2 had there is kept as ${srv}/home/wiki.replaced-`,
+  })
   t.equal(await shell(n2, look), before)
   t.same(readdirSync(await renamed(n2, 'home', 'wiki.replaced-')), ['own'])
   const keptOnN3 = await renamed(n3, 'home', 'wiki.moved-')
@@ -79,15 +92,22 @@ t.test('a folder moves with its volume, and with the services that bind a parent
   await cluster.reset('wiki_')
   await swarmctl(`volume rm --force n2/${srv}/home/wiki`)
   await swarmctl('volume prune --force')
-  for (const path of [kept, keptOnN3, disks.of(n2, 'home/wiki')]) t.equal(readFileSync(join(path, 'hard'), 'utf8'), 'text\n')
+  for (const path of [kept, keptOnN3, disks.of(n2, 'home/wiki')])
+    t.equal(readFileSync(join(path, 'hard'), 'utf8'), 'text\n')
 })
 
 t.test('a single file moves without its neighbours', LONG, async (t) => {
-  await shell(n2, `mkdir ${srv}/proxy; cd ${srv}/proxy; echo keys >acme.json; echo x >neighbour; chown 7:8 acme.json; chmod 600 acme.json`)
+  await shell(
+    n2,
+    `mkdir ${srv}/proxy; cd ${srv}/proxy; echo keys >acme.json; echo x >neighbour; chown 7:8 acme.json; chmod 600 acme.json`,
+  )
   await deploy('proxy/acme.json', { proxy_one: bind('proxy/acme.json') })
   t.match(await move('proxy/acme.json'), { code: 0 })
   await waitFor('it runs on n3', async () => (await running(n3, 'proxy_')).length === 1, DEADLINE_MS)
-  t.equal(await shell(n3, `cd ${srv}/proxy; ls; stat -c '%u %g %a' acme.json; cat acme.json`), 'acme.json\n7 8 600\nkeys\n')
+  t.equal(
+    await shell(n3, `cd ${srv}/proxy; ls; stat -c '%u %g %a' acme.json; cat acme.json`),
+    'acme.json\n7 8 600\nkeys\n',
+  )
   t.equal(readFileSync(await renamed(n2, 'proxy', 'acme.json.moved-'), 'utf8'), 'keys\n')
   await cluster.reset('proxy_')
 })
@@ -102,7 +122,18 @@ t.test('a refusal stops no task, and leaves nothing on the target', LONG, async 
     t.match(refusal, { code: 1, stdout: /^$/, stderr }, refusal.stderr.trim())
   }
   for (const host of [n2, n3]) {
-    await mustDocker(host, ['run', '-d', '--pull=never', '--name=plain', '--network=none', '-v', `${shop}/part:/x:ro`, 'busybox', 'sleep', '9999'])
+    await mustDocker(host, [
+      'run',
+      '-d',
+      '--pull=never',
+      '--name=plain',
+      '--network=none',
+      '-v',
+      `${shop}/part:/x:ro`,
+      'busybox',
+      'sleep',
+      '9999',
+    ])
     await isRefused(new RegExp(`on node ${host.name}, the container plain, which is no task`))
     await mustDocker(host, ['rm', '-f', 'plain'])
   }

@@ -3,9 +3,9 @@
 
 import { bindSources, isWithin } from '../../../api/mounts/bind-sources.ts'
 import { dataFolders } from '../../../api/mounts/data-folders.ts'
+import { isMovableFolder } from '../../../api/mounts/movable-folder.ts'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
-import { isMovableFolder } from '../../../api/volumes/folder-moves.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { writesTo } from '../../tasks/bind-data.ts'
