@@ -1,6 +1,7 @@
 // The commands with which a replica goes on without the node of its folder. Pure.
 
 import { hasFeature, LEVELS } from '../../../api/feature-levels.ts'
+import { isMovableFolder } from '../../../api/mounts/movable-folder.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { BINDS_LABEL } from '../../../api/volumes/labels.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
@@ -13,7 +14,8 @@ import { usersOf } from '../records/volume-users.ts'
 export function folderWays(view: StoreView, folder: Volume): readonly string[] {
   const reference = volumeReference(view, folder)
   const level = view.get('node', folder.nodeId)?.olderLevel ?? Infinity
-  const canMove = hasFeature(view.cluster(), 'folderMoves') && level >= LEVELS.folderMoves
+  const canMove =
+    hasFeature(view.cluster(), 'folderMoves') && level >= LEVELS.folderMoves && isMovableFolder(folder.spec.Name)
   return [
     ...(canMove ? [`${command('volume', 'move', reference, 'NODE')} moves the directory`] : []),
     copyWay(folder),
