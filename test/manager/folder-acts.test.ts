@@ -79,6 +79,21 @@ t.test('`volume rm --force` ends the wait, and asks no node', async (t) => {
   }
 })
 
+t.test('`volume rm --force` takes a folder that is in use only while a replica waits for it', async (t) => {
+  const c = await startDatabase(database({ container: WIKI }))
+  await label(c, 'n1', { db: 'yes' })
+  await constrain(c, 'node.labels.db==yes')
+  await c.create('sidecar', database({ container: WIKI }))
+  t.equal(await places(c, 'sidecar'), 'n1')
+  await t.rejects(request(c, removeVolume(maintenanceOf(c), 'n1//srv/pg', true)), /in use/)
+  await label(c, 'n2', { db: 'yes' })
+  await label(c, 'n1', {})
+  await c.kill(c.running('db')[0]!)
+  t.equal(await places(c), '')
+  await request(c, removeVolume(maintenanceOf(c), 'n1//srv/pg', true))
+  t.same([await places(c), record(c, 'n1', '/srv/pg').slots.map(({ service }) => service)], ['n2', ['sidecar']])
+})
+
 t.test('a task that has failed long ago does not bring back a folder that was given up', async (t) => {
   const c = await startDatabase(database(), 'missing')
   await finds(c, 'n1', 'missing')

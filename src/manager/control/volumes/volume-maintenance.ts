@@ -23,6 +23,7 @@ import type { StoreView } from '../../store/types.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../../volumes/claims/binding.ts'
 import { hasWriter } from '../../volumes/claims/slot-data.ts'
+import { waitsForVolume } from '../../volumes/moves/gathering.ts'
 import { nodeObstacle } from '../../volumes/moves/targets.ts'
 import { contestedVolumes, isContested, relativesOf } from '../../volumes/records/lines.ts'
 import { nodeName, toSecond, volumeReference } from '../../volumes/records/volume-texts.ts'
@@ -132,7 +133,7 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
   const refusals: Partial<Record<typeof state, string>> = {
     // Another service may use a folder for which a replica waits. It claims the folder again.
-    ...(!(force && isFolder(volume.spec.Name)) && { 'in use': 'volume is in use' }),
+    ...(!(force && isFolder(volume.spec.Name) && hasWaitingReplica(view, volume)) && { 'in use': 'volume is in use' }),
     restoring: beingRestored(volume),
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
@@ -156,6 +157,12 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   if (refusals[state]) throw new CodedError('CONFLICT', `remove ${volume.spec.Name}: ${refusals[state]}`)
   if (state === 'missing') await clearRemains(context, volume)
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
+}
+
+function hasWaitingReplica(view: StoreView, { slots }: Volume): boolean {
+  return slots.some(({ service, slot }) =>
+    view.tasksOfSlot(view.byName('service', service)?.id ?? '', slot).some(waitsForVolume),
+  )
 }
 
 /** Forgets that replicas have left their data in a directory. The claims of others stay, and the keeper removes a record without claims. */
