@@ -458,7 +458,7 @@ t.test('a run and the hints name all that a service writes outside the stored vo
   const ofType = (type: string) => ({ DriverConfig: { Name: 'local', Options: { type, device: ':/x' } } })
   const optedOut = { Labels: { 'io.swarmctl.backup': 'false' } }
   const Mounts: readonly MountSpec[] = [
-    { Type: 'bind', Source: '/srv/uploads', Target: '/a' },
+    { Type: 'bind', Source: '/srv/uploads', Target: '/var/log/uploads' },
     { Type: 'bind', Source: '/srv/{{.Node.Hostname}}', Target: '/b' },
     { Type: 'bind', Source: '/etc/shop', Target: '/c', ReadOnly: true },
     { Type: 'bind', Source: '/var/run/docker.sock', Target: '/d' },

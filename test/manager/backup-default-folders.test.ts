@@ -35,7 +35,7 @@ async function start(t: Test) {
     for (const one of expected) await cluster.write([updated(one, { presence: 'present', stamp: one.id })])
   }
   const label = (name: string, value: string) => cluster.update(name, (old) => ({ ...old, Labels: { [LABEL]: value } }))
-  const problems = () => backupProblems(store, clock.wallMs()).filter(({ Object }) => Object.Type === 'volume')
+  const problems = () => backupProblems(store, clock.wallMs()).filter((one) => one.Object.Type === 'volume')
   const ask = <T>(handler: (context: MaintenanceContext) => Promise<T>): Promise<T> => {
     const context = { ...cluster.context(random), commands: nodes, signal: new AbortController().signal }
     return clock.wait(handler(context as unknown as MaintenanceContext), 60_000, 'a request')
@@ -162,6 +162,21 @@ t.test('a folder whose disk is missing fails alone, and is never stored as empty
   t.same([(await b.backUp()).hasFailed, b.nodes.stores], [true, ['n1 wal']])
   t.match(b.problems(), [{ Cause: /its disk is missing on node n1/ }])
 })
+
+t.test(
+  'a deleted folder stays due while a task needs it, and fails no run after its global service has left',
+  async (t) => {
+    const b = await start(t)
+    await b.deploy('agent', [bind(PG)], { Mode: { Global: {} } })
+    await b.backUp()
+    await b.describe({ BindSources: { [PG]: 'missing' } })
+    await b.backUp()
+    t.equal(b.nodes.stores.length, 2)
+    await b.cluster.changeNode('n1', ({ spec }) => ({ spec: { ...spec, Availability: 'drain' } }))
+    await b.cluster.clock.advance(30_000)
+    t.same([(await b.backUp()).hasFailed, b.nodes.stores.length], [false, 2])
+  },
+)
 
 t.test('a node of 0.9.0 is not asked to measure, and stores a folder only with the label', async (t) => {
   const b = await start(t)

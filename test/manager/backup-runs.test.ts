@@ -22,7 +22,7 @@ t.test(
     const cache = labelled({ backup: 'false' }, { ...DATA, Source: 'cache', Target: '/cache' })
     await shop.deploy([shopService('db', 'ok', mounting(labelled({ 'copy-hook': 'sync' }), logs, cache))])
     await report(cluster, 'n1', {}, { name: 'logs', stamp: 's2' }, { name: 'cache', stamp: 's3' })
-    const upload = { Type: 'bind', Source: '/srv/uploads', Target: '/up' } as const
+    const upload = { Type: 'bind', Source: '/srv/uploads', Target: '/var/log/uploads' } as const
     const global = {
       ...mounting(upload, { ...upload, Source: '/etc/shop', Target: '/etc/shop', ReadOnly: true }),
       Mode: { Global: {} },

@@ -169,7 +169,10 @@ t.test('a service whose folder is in no backup waits for it, and the notice has 
   await stored.create('db', spec([{ Type: 'bind', Source: '/srv', Target: '/data' }]))
   const c = await recover(stored)
   t.same([await places(c), c.store.get('service', 'db')?.hold], ['', undefined])
-  t.match(noticesOf(c), /^The folder \/srv of n1 is in no backup. db will wait .*volume use NODE\/\/srv.*rm --force n1\/\/srv[^\n]*$/)
+  t.match(
+    noticesOf(c),
+    /^The folder \/srv of n1 is in no backup. db will wait .*volume use NODE\/\/srv.*rm --force n1\/\/srv[^\n]*$/,
+  )
 })
 
 t.test('below level 18, a service that has written to a folder waits until an update is forced', async (t) => {

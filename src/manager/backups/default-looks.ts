@@ -9,9 +9,9 @@ import type { Node, Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import type { StoreView } from '../store/types.ts'
-import { isDefaultFolder } from '../tasks/default-folders.ts'
-import { hadContents } from '../tasks/folder-ties.ts'
-import { isDown } from '../tasks/slots.ts'
+import { isDefaultFolder, slotsUsing } from '../tasks/default-folders.ts'
+import { hadContents, isScaledAway } from '../tasks/folder-ties.ts'
+import { isDown, isLive } from '../tasks/slots.ts'
 import { isForeignFolder, isStoredFolder } from '../tasks/stored-folders.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { lacksDisk } from '../volumes/restores/folder-targets.ts'
@@ -40,16 +40,29 @@ export function awaitsLook(view: StoreView, run: BackupRun, volume: Volume): boo
 }
 
 /**
- * Whether the folder has never had anything to store. If it has, its node decides whether the disk is missing. Otherwise it gets an empty
+ * Whether the folder has nothing to store. If it has had data, its node decides whether the disk is missing. Otherwise it gets an empty
  * snapshot, or a recovery would bring deleted files back.
  */
 export function hasNoData(view: StoreView, volume: Volume): boolean {
   const { nodeId, spec } = volume
   const node = view.get('node', nodeId)
   const { look, stored } = backupOf(view, volume) ?? {}
-  if (stored || hadContents(volume) || lacksDisk(node, spec.Name) || !isDefaultFolder(view, volume)) return false
+  if (!isDefaultFolder(view, volume) || lacksDisk(node, spec.Name)) return false
+  if (stored || hadContents(volume)) return isClearedAway(view, volume)
   if (look && canMeasure(node)) return look.kind === 'empty'
   return node?.description.BindContents?.[pathOfFolder(spec.Name)] === EMPTY_FOLDER
+}
+
+/** Whether the user has deleted a folder that only a scaled-away replica, or a global service that has left the node, has used. */
+function isClearedAway(view: StoreView, volume: Volume): boolean {
+  const { nodeId, spec } = volume
+  const node = view.get('node', nodeId)
+  if (!canMeasure(node) || node.description.BindSources?.[pathOfFolder(spec.Name)] !== 'missing') return false
+  return slotsUsing(view, volume).every(({ service, slot }) =>
+    slot > 0
+      ? isScaledAway(view, service, slot)
+      : !view.tasksOfService(service.id).some((task) => task.nodeId === nodeId && isLive(task)),
+  )
 }
 
 /** Why a run must not store a folder that is due; empty if it may, and for a volume. */

@@ -1,8 +1,5 @@
 // What `backup recover` makes of the volumes: each gets a restore of its last snapshot, or a notice that says what is missing.
 
-import { folderMark } from '../tasks/bind-data.ts'
-import { slotsUsing } from '../tasks/default-folders.ts'
-import { waitsForFolders } from './recovered-services.ts'
 import type { StoredVolume, VolumeBackup } from '../../api/backups/records.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
@@ -11,6 +8,8 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { folderMark } from '../tasks/bind-data.ts'
+import { slotsUsing } from '../tasks/default-folders.ts'
 import { nodeName, toSecond } from '../volumes/records/volume-texts.ts'
 import { isKept, tasksMounting, usersOf } from '../volumes/records/volume-users.ts'
 import { formOf } from '../volumes/restores/folder-targets.ts'
@@ -19,6 +18,7 @@ import { coverageOf, foldersContaining, standsForFolder } from './coverage.ts'
 import { hasNoData } from './default-looks.ts'
 import { migratedSince } from './migrated-since.ts'
 import { newestSnapshotOf, withoutLastSnapshot } from './missing-snapshots.ts'
+import { waitsForFolders } from './recovered-services.ts'
 import { backupOf, snapshotsOf } from './repository.ts'
 
 export interface RecoveredVolume {

@@ -185,7 +185,9 @@ export function backupHints(view: StoreView, stacks: readonly string[] | undefin
     volumes
       .filter((volume) => test(backupOf(whole, volume)) && coverageOf(whole, volume).kind === kind)
       .map(({ spec }) => spec.Name)
-  const optOut = `; the label ${BACKUPS.includesVolume.label}=false leaves a volume out.`
+  const hasFolder = volumes.some(({ spec }) => isFolder(spec.Name))
+  const ofFolders = hasFolder ? `, and ${BACKUPS.binds.label}=false a service's folders` : ''
+  const optOut = `; the label ${BACKUPS.includesVolume.label}=false leaves a volume out${ofFolders}.`
   const lacking = named(
     'due',
     (backup) => !backup?.stored && !backup?.failure && !backup?.isLost && !isTooLarge(backup?.look),

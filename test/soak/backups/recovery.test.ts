@@ -203,7 +203,10 @@ t.test('the cluster is backed up with its images, each of them once', LONG, asyn
       n1,
       `${create} --name cache ${never} --mount source=cache,target=/c,volume-label=io.swarmctl.backup=false busybox`,
     ),
-    run(n1, `${create} --name files ${never} --label io.swarmctl.backup.binds=false --mount type=bind,source=${join(work, 'files')},target=/srv busybox`),
+    run(
+      n1,
+      `${create} --name files ${never} --label io.swarmctl.backup.binds=false --mount type=bind,source=${join(work, 'files')},target=/srv busybox`,
+    ),
     run(
       n1,
       `${create} --name ticks ${never} --mode replicated-job --label io.swarmctl.schedule=@every\t10s busybox true`,
