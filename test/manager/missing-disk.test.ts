@@ -85,7 +85,7 @@ t.test('`volume rm --force` reaches the node, with a task assigned and also with
       const commands = Object.assign(Object.create(context.commands) as typeof context.commands, { call })
       return removeVolumeOrFolder({ ...context, commands }, name, force)
     })
-  await t.rejects(remove(`${nodeId}/${PATH}`, true), { message: /volume is in use/ })
+  await t.rejects(remove(`${nodeId}/${PATH}`, false), { message: /volume is in use/ })
   await report(r.c, nodeId, [PATH, '/srv/share'])
   await t.rejects(remove(`${nodeId}/${PATH}`, false), { message: /its disk is missing: mount it, or use --force/ })
   await t.rejects(remove(`${nodeId}//srv/other`, true), { code: 'NO_SUCH_OBJECT' })
