@@ -26,6 +26,7 @@ import {
   textIn,
   withDiskReserve,
 } from './directories.ts'
+import { DOWNLOAD_PREFIX, fillMountPoint, hasOwnFiles } from './mount-point.ts'
 
 export interface FolderDownload {
   readonly id: string
@@ -36,6 +37,8 @@ export interface FolderDownload {
 
 /** marks a complete download, also after its files have become the folder */
 const COMPLETE = 'complete'
+/** A download within a mount point is noted as that of this entry, beside which it lies. */
+const WITHIN = `${DOWNLOAD_PREFIX}within`
 const MAX_LINKS = 8
 /** marks the download of a single file */
 const IS_FILE = 'is-file'
@@ -88,14 +91,16 @@ export class HostFolders {
     signal: AbortSignal,
     fill: (directory: string, signal: AbortSignal) => Promise<unknown>,
   ): Promise<string> {
-    const path = await this.#replaceable(id, folder)
-    const directory = besideFolder(path, id)
+    const mountPoint = await this.#mountPointToFill(id, folder)
+    const path = mountPoint ?? (await this.#replaceable(id, folder))
+    const place = mountPoint ? join(path, WITHIN) : path
+    const directory = besideFolder(place, id)
     if (existsSync(join(directory, COMPLETE))) return path
     await this.drop(id)
-    await this.#note(id, path)
+    await this.#note(id, place)
     try {
-      await mkdir(dirname(path), { recursive: true })
-      await requireRoom({ directory: dirname(path), besideBytes: await restoreRoomBytes(dirname(path)) })
+      await mkdir(dirname(place), { recursive: true })
+      await requireRoom({ directory: dirname(place), besideBytes: await restoreRoomBytes(dirname(place)) })
       await mkdir(directory, { mode: 0o700 })
       await withDiskReserve(
         directory,
@@ -168,7 +173,9 @@ export class HostFolders {
     if (!path || !existsSync(join(directory, COMPLETE)))
       throw new CodedError('COPY_MISSING', 'the download is no longer on the disk')
     const files = filesIn(directory)
-    if (existsSync(files)) {
+    if (existsSync(files) && basename(path) === WITHIN)
+      await fillMountPoint(dirname(path), directory, files, join(dirname(dirname(path)), basename(keepAs)))
+    else if (existsSync(files)) {
       const kept = join(dirname(path), basename(keepAs))
       for (let number = 1; existsSync(path); number++) {
         const free = number === 1 ? kept : `${kept}-${number}`
@@ -186,6 +193,15 @@ export class HostFolders {
     await rm(join(besideFolder(path, id), COMPLETE), { force: true })
     await removeTree(besideFolder(path, id))
     await rm(join(this.#index, id))
+  }
+
+  /** The folder's path if it is a mount point without files, or has this download already. */
+  async #mountPointToFill(id: string, folder: string): Promise<string | undefined> {
+    const path = await resolveFolder(folder, this.#engineRoot)
+    if (!isDownloadId(id) || (await mountWithin(path)) !== path || !(await lstat(path)).isDirectory()) return undefined
+    const directory = besideFolder(join(path, WITHIN), id)
+    const isFree = existsSync(join(directory, COMPLETE)) || !(await hasOwnFiles(path))
+    return isFree ? path : undefined
   }
 
   async #replaceable(id: string, folder: string): Promise<string> {
@@ -211,7 +227,7 @@ export class HostFolders {
 }
 
 function besideFolder(path: string, id: string): string {
-  return join(dirname(path), `.swarmctl-${id}`)
+  return join(dirname(path), `${DOWNLOAD_PREFIX}${id}`)
 }
 
 function filesIn(download: string): string {

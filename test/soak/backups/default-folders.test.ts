@@ -14,7 +14,7 @@ const ROOT = '/etc/shop'
 const [FOLDER, FILE, DEVICE, MEDIA] = [`${ROOT}/files`, `${ROOT}/app.db`, `${ROOT}/device`, `${ROOT}/media`]
 const COUNTED = [FOLDER, FILE, DEVICE, 'orders']
 
-const cluster = await ownCluster(t, { workers: 1 })
+const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(1_800_000)
 const [n1, n2] = cluster.lab.hosts as [LabHost, LabHost]
 const lab = new VolumeLab(cluster)
@@ -99,10 +99,15 @@ t.test('a large folder needs a choice, and the one with the repository is named'
   await lab.swarmctl('backup run')
 })
 
-t.test('a recovery makes them on a machine that has never had them', LONG, async (t) => {
+t.test('a recovery makes them on a machine that has never had them, and fills a new disk', LONG, async (t) => {
   await leaveAll(cluster.lab)
+  await shell(n1, `mkdir -p ${FOLDER}; mount -t tmpfs -o size=64m,mode=777 none ${FOLDER}; mkdir ${FOLDER}/lost+found`)
   await lab.swarmctl('backup recover', ...REPOSITORY, '--advertise-addr', n1.address)
   t.equal(await found(), 'first\nfirst\nfirst\n')
   t.equal(await shell(n1, `head -n1 ${FILE}`), 'first\n')
+  const listed = `cd ${FOLDER}; stat -f -c %T .; stat -c %a .; ls -A`
+  await lab.until('the download is gone', async () => !(await shell(n1, listed)).includes('.swarmctl'))
+  t.equal(await shell(n1, listed), 'tmpfs\n755\ncount\nlost+found\npart\nquiet\n')
+  await shell(n1, `umount -l ${FOLDER}`)
   for (const host of [n1, n2]) await shell(host, `rm -rf ${ROOT}`)
 })
