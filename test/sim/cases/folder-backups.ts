@@ -14,7 +14,7 @@ const RUN_MS = 900_000
 const REPOSITORY = { Access: { ...ACCESS, password: 'secret' }, Keys: keysFor('secret') }
 
 export async function checkBackup(world: FolderWorld): Promise<void> {
-  const { cluster, clock, members, given } = world
+  const { cluster, clock, members } = world
   const { store, repository } = cluster
   if (members.some(({ isOn }) => !isOn)) return
   await world.settle()
@@ -32,15 +32,17 @@ export async function checkBackup(world: FolderWorld): Promise<void> {
     return
   }
   const stored = [...repository.snapshots.values()].filter((one) => parseSnapshot(one)?.runId === id)
-  const moments = due.map(({ last, service, slot }) => {
-    const snapshot = stored.find(({ writes }) => has(writes, last))
-    if (!snapshot) world.breach('backup-is-whole', `the backup succeeds without ${last.name} of ${service}.${slot}`)
-    return { replica: `${service}.${slot}`, writes: snapshot?.writes ?? [] }
-  })
-  // A container writes to all its mounts at once, so its volume's last write is the last one in its folder too.
-  const [first, second] = moments
-  if (given.company === 'volume' && moments.length === 2 && first!.writes.at(-1)?.id !== second!.writes.at(-1)?.id)
-    world.breach('backup-is-whole', `the snapshots of ${first!.replica} are of different moments`)
+  const ends = new Map<string, string | undefined>()
+  for (const { last, service, slot } of due) {
+    const replica = `${service}.${slot}`
+    const writes = stored.find((one) => has(one.writes, last))?.writes
+    if (!writes) return world.breach('backup-is-whole', `the backup succeeds without ${last.name} of ${replica}`)
+    // A container writes to all its mounts at once. With others on its folder, the last write need not be its own.
+    const end = writes.at(-1)?.id
+    if (ends.has(replica) && ends.get(replica) !== end && due.length === 2)
+      world.breach('backup-is-whole', `the snapshots of ${replica} are of different moments`)
+    ends.set(replica, end)
+  }
 }
 
 /** Only a manager may open a repository, and a case has only workers. So one of them stands in for a moment. */

@@ -9,6 +9,9 @@ export const SOURCES = {
   folder: '/srv/data',
   'folder on a disk': `${MOUNT_POINT}/data`,
   'mount point': MOUNT_POINT,
+  'folder written late': '/srv/data',
+  'folder written at the stop': '/srv/data',
+  'same files changed late': '/srv/data',
   'empty folder': '/srv/data',
   'same files': '/srv/data',
   'log folder': '/srv/data',
@@ -39,6 +42,7 @@ const STEPS = {
   'lift constraints': 1,
   rebalance: 1,
   move: 4,
+  'stop the move': 0,
   'move the volume': 1,
   'copy by hand': 2,
   'move by hand': 1,
@@ -91,15 +95,33 @@ export interface FolderCase {
 const oneOf = fc.constantFrom
 const KINDS = Object.entries(STEPS).flatMap(([kind, weight]) => Array(weight).fill(kind) as FolderStep['kind'][])
 
+const PAUSES = [0, 0.2, 0.5, 1, 1.5, 2, 3, 4, 6]
+
+function someSteps(minLength: number, maxLength: number): fc.Arbitrary<readonly FolderStep[]> {
+  const seconds = fc.oneof(oneOf(30), oneOf(...PAUSES))
+  return fc.array(fc.record({ kind: oneOf(...KINDS), node: oneOf(0, 0, 0, 1, 2), seconds }), { minLength, maxLength })
+}
+
+/** A move lasts only seconds, so other steps would seldom fall into one by chance. */
+const disturbedMove = fc
+  .tuple(
+    fc.record({ kind: oneOf('move'), node: oneOf(0), seconds: oneOf(...PAUSES) }),
+    fc.record({
+      kind: oneOf('power off', 'reboot without the disk', 'cut', 'restart swarmd', 'election', 'stop the move', 'drain', 'scale to 2', 'update', 'remove by force'),
+      node: oneOf(0, 1),
+      seconds: oneOf(30, 1),
+    }),
+    someSteps(0, 3),
+  )
+  .map(([move, fault, rest]): readonly FolderStep[] => [move, fault, ...rest])
+
 export const ANY_FOLDER_CASE: fc.Arbitrary<FolderCase> = fc
   .record({
-    steps: fc.array(
-      fc.record({ kind: oneOf(...KINDS), node: oneOf(0, 0, 0, 1, 2), seconds: oneOf(30, 30, 30, 0, 0.5, 1, 2, 4, 6) }),
-      { minLength: 1, maxLength: 6 },
-    ),
+    steps: fc.oneof({ weight: 3, arbitrary: someSteps(1, 6) }, disturbedMove),
     data: fc.oneof(
       oneOf<FolderCase['data'][]>('folder'),
       oneOf<FolderCase['data'][]>('folder on a disk', 'folder on a disk', 'mount point'),
+      oneOf<FolderCase['data'][]>('folder written late', 'folder written at the stop', 'same files changed late'),
       oneOf(...(Object.keys(SOURCES) as FolderCase['data'][])),
     ),
     program: oneOf('app', 'app', 'postgres', 'declared'),
@@ -132,12 +154,14 @@ function withSense(given: FolderCase): FolderCase {
   const isPlain = isFolder && data !== 'shared folder' && isData({ ...given, label: 'none' })
   return {
     ...given,
+    ...(company === 'database' && isPlain && program === 'app' && { program: 'postgres' }),
     ...(!isPlain && { label: 'none' }),
     ...(!isPlain && data !== 'volume' && { program: 'app', company: company === 'reader' ? company : 'none' }),
     // Below that level, a replica may have got an empty stand-in already.
     ...(data === 'project volume' && { level: 'new' }),
-    ...(data === 'same files' && { isLarge: false }),
-    ...(company === 'database' && isPlain && program === 'app' && { program: 'postgres' }),
+    ...(data.startsWith('same files') && { isLarge: false }),
+    // A database writes from its start.
+    ...(/late|stop/.test(data) && { program: 'app', company: company === 'database' ? 'none' : company }),
   }
 }
 

@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'
 import { createService, removeService } from '../../../src/manager/control/services/services.ts'
 import { pruneVolumes } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { stopMove } from '../../../src/manager/control/volumes/volumes.ts'
 import { volumeBlockers } from '../../../src/manager/volumes/removal/retirement.ts'
 import { MOUNT_POINT } from '../machine/simulated-folders.ts'
 import { wrapped } from './case.ts'
@@ -68,6 +69,8 @@ export async function performFolderStep(world: FolderWorld, { kind, node: number
       return world.command('rebalance --volumes', () => rebalance(cluster, true))
     case 'move':
       return source && move(world, node, other)
+    case 'stop the move':
+      return world.command('volume move --stop', () => stopMove(cluster.request(), `${byData[0]!.name}/${source}`))
     case 'move the volume':
       return world.move(node, 'shop_own-1', other.name)
     case 'copy by hand':
@@ -145,7 +148,7 @@ function scale(world: FolderWorld, Replicas: number): Promise<string> {
 async function move(world: FolderWorld, from: CaseNode, to: CaseNode): Promise<void> {
   const refusal = await world.move(from, world.source, to.name)
   const isFirst = world.given.steps[0]?.kind === 'move' && world.given.steps.filter(({ kind }) => kind === 'move').length === 1
-  const isFree = from.volumes.contentsOf(world.source)?.length && !to.volumes.contentsOf(world.source)?.length
+  const isFree = world.ledger.owned.some(({ node }) => node === from) && !to.volumes.contentsOf(world.source)?.length
   if (refusal && isFirst && isFree && ties(world.given) && world.source !== MOUNT_POINT) world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
 }
 

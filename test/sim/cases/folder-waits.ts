@@ -40,6 +40,7 @@ export async function endWaits(world: FolderWorld): Promise<void> {
     const who = `${task.serviceName}.${task.slot}`
     const text = textOf(world, task)
     world.trace(`${who} waits: ${text}`)
+    if (tried.size > 0 && text.includes('bind source path does not exist') && createSource(world, task)) continue
     if (!hasRoom(world, task)) {
       const closed = members.find((node) => !isOpen(world, node))
       if (!closed) return
@@ -57,6 +58,13 @@ export async function endWaits(world: FolderWorld): Promise<void> {
     // For a mount point, the refusal says what to do.
     if (refusal && !refusal.includes('is a mount point')) world.breach('wait-ends', `${who} prints \`${line}\`, which is refused: ${refusal}`)
   }
+}
+
+/** Once the data is given up, a task needs its folder like a new one. Returns whether a node has lacked it. */
+function createSource({ members, source }: FolderWorld, { nodeId }: Task): boolean {
+  const lacking = members.filter(({ name, isOn, folders }) => isOn && !folders.at(source) && (!nodeId || name === nodeId))
+  for (const { folders } of lacking) folders.set(source, [])
+  return lacking.length > 0
 }
 
 async function repair(world: FolderWorld, node: CaseNode): Promise<void> {
@@ -163,9 +171,13 @@ function remedyOf(world: FolderWorld, task: Task, line: string): Remedy | undefi
   if (line.startsWith('backup restore'))
     return () => {
       world.named.add(name)
-      const work = (): Promise<unknown> => restoreVolumes(cluster.maintenance(), { Name: reference })
+      world.named.add(world.source)
       ledger.release(service)
-      return world.command(line, work)
+      return world.command(line, async () => {
+        const plan = await restoreVolumes(cluster.maintenance(), { Name: reference, DryRun: true })
+        const Agreed = plan.Volumes.map(({ Snapshot }) => Snapshot)
+        return restoreVolumes(cluster.maintenance(), { Name: reference, Agreed })
+      })
     }
   return undefined
 }

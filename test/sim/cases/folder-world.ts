@@ -1,7 +1,7 @@
 // The cluster of a folder case, and the commands of swarmctl that its operator gives. Each deliberate act is entered in the ledger.
 
 import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
-import type { Node, Service } from '../../../src/api/objects.ts'
+import type { Node, Service, Task } from '../../../src/api/objects.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
 import { CodedError, errorMessage } from '../../../src/lib/errors.ts'
 import { type Log, silentLog } from '../../../src/lib/log.ts'
@@ -11,7 +11,7 @@ import { useVolume } from '../../../src/manager/control/volumes/volume-choice.ts
 import { moveVolume } from '../../../src/manager/control/volumes/volumes.ts'
 import { BoundedClock } from './bounded-clock.ts'
 import { CaseCluster } from './case-cluster.ts'
-import type { CaseNode } from './case-node.ts'
+import { type CaseNode, LEADER } from './case-node.ts'
 import { type FolderCase, SOURCES } from './folder-case.ts'
 import { type Breach, type FolderCheck, FolderLedger } from './folder-ledger.ts'
 import { DATA_DIRECTORY, OTHER_FOLDER } from './folder-specs.ts'
@@ -38,6 +38,10 @@ export class FolderWorld {
   main = 'shop_app'
   /** the folders that a command has named for a move or a restore */
   readonly named = new Set<string>()
+  /** whether the services are set up */
+  hasBegun = false
+  /** by replica: the id of the task that has started last */
+  readonly #newest = new Map<string, string>()
   readonly #print: ((line: string) => void) | undefined
 
   constructor(given: FolderCase, print?: (line: string) => void) {
@@ -130,22 +134,33 @@ export class FolderWorld {
     return refusal
   }
 
-  #equip({ name, folders, volumes, engine }: CaseNode): void {
+  #equip(node: CaseNode): void {
+    const { name, folders, volumes, engine } = node
     const { data, isLarge } = this.given
     folders.areLarge = isLarge
-    const files = data === 'same files' ? [{ id: 'settings', name: this.source, wallMs: 0 }] : []
+    const files = data.startsWith('same files') ? [{ id: 'settings', name: this.source, wallMs: 0 }] : []
     if (this.source.startsWith('/')) folders.set(this.source, files)
     folders.set(OTHER_FOLDER, [])
     if (data === 'image volume') engine.imageVolumes.add(DATA_DIRECTORY)
-    volumes.isWriting = () => data !== 'empty folder' && data !== 'same files'
+    volumes.isWriting = (task) => this.#isWriting(node, task)
     volumes.onFolder = (path) => {
       if (!this.named.has(path)) this.breach('move-is-asked', `${path} has come to ${name}`)
     }
     engine.amend = ({ jobIteration }, script) =>
       jobIteration === undefined ? script : { exit: { afterMs: 1_000, code: 0 } }
-    engine.onProgram = ({ serviceName, slot }, { kind }) => {
+    engine.onProgram = ({ id, serviceName, slot }, { kind }) => {
+      if (kind === 'start') this.#newest.set(`${serviceName}.${slot}`, id)
       if (kind === 'start' || kind === 'exit') this.trace(`${serviceName}.${slot} on ${name}: ${kind}`)
     }
+  }
+
+  /** A first write that a node cannot report any more is a known limit. */
+  #isWriting({ name, isOn, volumes }: CaseNode, { id, serviceName, slot }: Task): boolean {
+    const { data } = this.given
+    if (data.endsWith('late')) return this.hasBegun
+    if (!data.endsWith('stop')) return data !== 'empty folder' && data !== 'same files'
+    const isHeard = isOn && this.cluster.hasLeader && this.cluster.passes(name, LEADER.host)
+    return isHeard && !volumes.running.has(id) && this.#newest.get(`${serviceName}.${slot}`) === id
   }
 
   #logOf(who: string): Log {

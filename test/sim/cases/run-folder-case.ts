@@ -20,6 +20,8 @@ export interface FolderFinding extends FolderFailure {
 
 /** Shrinking ends after this many cases. */
 const MOST_SHRINKS = 40
+/** A node reports the first write to a small folder within this time. */
+const REPORT_MS = 500
 
 /** Resolves with the first failure; undefined if the case passes. */
 export async function runFolderCase(
@@ -51,11 +53,17 @@ export async function shrinkFolderCase(seed: number, finding: FolderFinding): Pr
 
 async function play(world: FolderWorld): Promise<void> {
   const { given, cluster, clock } = world
+  const work = (): void => {
+    for (const { volumes } of cluster.nodes) volumes.work()
+  }
   await setUp(world)
+  world.hasBegun = true
+  work()
+  await clock.advance(REPORT_MS)
   for (const step of given.steps) {
     await performFolderStep(world, step)
     await clock.advance(step.seconds * 1_000)
-    for (const { volumes } of cluster.nodes) volumes.work()
+    work()
     if (world.failure) return
   }
   await endWaits(world)
