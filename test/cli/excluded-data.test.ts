@@ -187,7 +187,11 @@ t.test("a job or a reader of another service's folder waits only while it would 
     free: job('/srv/wiki:/data:ro', { labels: { 'io.swarmctl.binds': 'anywhere' } }),
   })
   for (const key of ['backup', 'reader'])
-    t.match(waiting(key), /^waiting for the directory \/srv\/wiki, which is on node n1: .*binds=anywhere/, key)
+    t.match(
+      waiting(key),
+      /^waiting for the directory \/srv\/wiki, which is on node n1: .*move n1\/\/srv\/wiki n2.*binds=anywhere/,
+      key,
+    )
   t.same(nodes('free'), ['n2'])
   await folder('n2', 'its own')
   await served.pass(20_000)

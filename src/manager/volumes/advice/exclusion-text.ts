@@ -12,6 +12,9 @@ import { compareText } from '../../../lib/text/compare-text.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeMeets, nodeSuitsTask, type StoredConstraint, taskConstraints } from '../../tasks/constraint.ts'
+import { parentObstacle } from '../moves/folder-obstacles.ts'
+import { movingFolders } from '../moves/moving-folders.ts'
+import { movingGroup } from '../moves/moving-group.ts'
 import { moveObstacle, unpinnedWriterObstacle } from '../moves/targets.ts'
 import { distinctNodeName, nodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
 import { groupOf } from '../records/volume-users.ts'
@@ -58,17 +61,24 @@ function moveAdvice(view: StoreView, task: Task, volumes: readonly Volume[]): re
     .filter((node) => nodeSuitsTask(node, task))
     .sort((a, b) => compareText(a.id, b.id))
   for (const volume of volumes) {
-    const group = groupOf(view, volume)
-    const isMovable = !volume.move && !unpinnedWriterObstacle(view, group)
-    const node = isMovable && nodes.find(({ id }) => !moveObstacle(view, group, id))
     // Only a command that names a folder moves it.
-    const named = group.find(({ spec }) => isFolder(spec.Name)) ?? volume
-    if (node)
-      return [
-        `\`swarmctl volume move ${volumeReference(view, named)} ${nodeReference(view, node.id)}\` brings the data to a node that suits`,
-      ]
+    const named = groupOf(view, volume).find(({ spec }) => isFolder(spec.Name)) ?? volume
+    const node = named.move ? undefined : nodes.find(({ id }) => canMove(view, named, id))
+    if (!node) continue
+    const move = shellText(['swarmctl', 'volume', 'move', volumeReference(view, named), nodeReference(view, node.id)])
+    return [`\`${move}\` brings the data to a node that suits`]
   }
   return []
+}
+
+function canMove(view: StoreView, named: Volume, nodeId: string): boolean {
+  const how = isFolder(named.spec.Name) ? 'by name' : undefined
+  const group = how ? movingFolders(view, named, nodeId) : movingGroup(view, groupOf(view, named)).volumes
+  return !(
+    moveObstacle(view, group, nodeId, how) ||
+    unpinnedWriterObstacle(view, group) ||
+    parentObstacle(view, group, nodeId)
+  )
 }
 
 /** A step and `compose run` take their spec from the files, so an update of the service would not reach them. */
