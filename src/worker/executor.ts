@@ -135,11 +135,12 @@ export interface MissingImage {
 
 /**
  * - `reboot`: the machine has started since the container's end.
+ * - `moved`: the data of one of its anonymous volumes has moved to a named one.
  * - `shared`: it writes to a volume that other nodes may reach, whatever its spec says.
  * - `stopped`: somebody has ended it with `docker stop`.
  * - `writer`: another container runs with one of its volumes writable, which allows only one writer.
  */
-export type RestartObstacle = 'reboot' | 'shared' | 'stopped' | 'writer'
+export type RestartObstacle = 'reboot' | 'moved' | 'shared' | 'stopped' | 'writer'
 
 export interface RestartFacts {
   /** the volumes that no other container may write to while this one runs */

@@ -34,6 +34,7 @@ export const EXCLUSIONS = {
   fenced: 'it is fenced',
   copies: 'its volume has a copy, and the node cannot know whether it has taken over',
   shared: 'it writes to storage that other nodes may share',
+  moved: 'its data has moved to a named volume, which only a new task mounts',
   policy: 'its restart policy allows no restart',
   off: `the machine or its engine has restarted, and the cluster lacks the label ${CLUSTER.resume.label}=true`,
   'left-out': `its service has the label ${CLUSTER.resume.label}=false`,

@@ -1,6 +1,8 @@
 // Mounts named volumes at the `VOLUME`s of a task's image (api/mounts/image-volumes.ts).
 
-import { mkdir, readdir, rename } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import type Docker from 'dockerode'
 import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/mounts/image-volumes.ts'
 import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../api/mounts/moved-image-volumes.ts'
@@ -15,6 +17,7 @@ import { taskFailed } from '../executor.ts'
 import { declaredVolumes } from './declared-volumes.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
+import type { InspectedContainer } from './observed.ts'
 
 export type NamedMount = MountSpec & { readonly Source: string }
 
@@ -106,10 +109,22 @@ export async function withDataOf(
   try {
     if ((await readdir(earlier.Mountpoint)).length === 0) return mount
     await docker.createVolume({ Name: mount.Source, Labels: { ...mount.VolumeOptions?.Labels } })
+    await writeFile(movedMark(earlier.Mountpoint), '')
     await rename(earlier.Mountpoint, (await docker.getVolume(encodeURIComponent(mount.Source)).inspect()).Mountpoint)
   } catch {
+    await rm(movedMark(earlier.Mountpoint), { force: true }).catch(() => {})
     return { ...mount, Source: Name }
   }
   await mkdir(earlier.Mountpoint)
   return mount
+}
+
+/** Whether another start of the container would find an anonymous volume empty, because its data has moved to a named one. */
+export function hasMovedData({ Mounts }: InspectedContainer): boolean {
+  return (Mounts ?? []).some(({ Name = '', Source }) => isAnonymousName(Name) && existsSync(movedMark(Source)))
+}
+
+/** The engine removes this file with the volume. */
+function movedMark(directory: string): string {
+  return join(dirname(directory), 'swarmd-moved')
 }

@@ -4,6 +4,7 @@ import type { RestartFacts, RestartObstacle } from '../executor.ts'
 import type { ContainerTracker } from './container-tracker.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { EngineExits } from './engine-exits.ts'
+import { hasMovedData } from './image-volumes.ts'
 import { wasStoppedBeforeBoot } from './manual-stops.ts'
 import type { InspectedContainer } from './observed.ts'
 import type { TaskFiles } from './task-files.ts'
@@ -25,6 +26,7 @@ export async function restartObstacle(
   const hasRebooted = async (): Promise<boolean> =>
     hasLostFiles(inspected, files) || exits.hasRestartedSince(inspected.State.FinishedAt ?? '')
   if (!isAfterBoot && (await hasRebooted())) return 'reboot'
+  if (hasMovedData(inspected)) return 'moved'
   if (await writesSharedVolume(engine, inspected)) return 'shared'
   const mayBeByHand = !isOwnStop && !ranUntilShutdown
   if (mayBeByHand && (await (isAfterBoot ? wasStoppedBeforeBoot(inspected) : stops.isStoppedByHand(inspected))))
