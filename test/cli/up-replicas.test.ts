@@ -127,6 +127,14 @@ t.test('a renamed service brings its further replicas to the old volume', async 
   t.equal(await places('app'), 'n1 n1 n1')
 })
 
+t.test('a start-first service with a container_name shares its volume too', async (t) => {
+  const { file, up, run, places } = await shop(t)
+  file(1, { container_name: 'web', deploy: { update_config: { order: 'start-first', monitor: '1ms' } } })
+  await up()
+  await run('service scale shop_web=2')
+  t.equal(await places(), 'n1 n1')
+})
+
 t.test('the first replica chooses a node with room for all', async (t) => {
   const { file, up, places } = await shop(t)
   file(2, { deploy: { resources: { reservations: { memory: '3G' } } } })

@@ -9,6 +9,7 @@ import { SERVICE } from '../../api/settings/services.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import { VOLUME } from '../../api/settings/volumes.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
+import { hasDefaultFirstStart } from '../../api/tasks/first-start.ts'
 import { VOLUMES_LABEL } from '../../api/volumes/labels.ts'
 import type { StoreView } from '../store/types.ts'
 import { slotOf } from './mount-settings.ts'
@@ -52,9 +53,9 @@ function asksToShare(spec: ServiceSpec): boolean {
   const { Labels = {}, UpdateConfig } = spec
   if (Labels[VOLUMES_LABEL] !== 'stay' || serviceKind(spec) !== 'replicated') return false
   if (settingValue(VOLUME.emptyReplicas, Labels) === 'allow') return false
-  // A stack file may have any one of the labels that `up` writes. It gives a start-first service none for the volumes of its image.
+  // A stack file may have any one of the labels that `up` writes. A start-first service gets none for the volumes of its image.
   const hasLabelsOfUp =
-    SERVICE.firstStart.label in Labels &&
-    (SERVICE.imageVolumes.label in Labels || UpdateConfig?.Order === 'start-first')
+    (SERVICE.firstStart.label in Labels && SERVICE.imageVolumes.label in Labels) ||
+    (hasDefaultFirstStart(Labels) && UpdateConfig?.Order === 'start-first')
   return hasLabelsOfUp || hasDefaultName(spec)
 }
