@@ -68,7 +68,7 @@ t.test('so does a resume without a leader', LONG, async (t) => {
   await bootWithoutDisk()
   t.comment(await says('status', `the disk of ${FOLDER} is missing`, n2))
   await shell(n2, MOUNT)
-  await says('status', ' running ', n2)
+  await says('status', 'db.1 Running', n2)
   await n1.boot()
   t.equal(await rows(), 'orders\n')
 })
