@@ -6,6 +6,7 @@ import type { Task, Volume } from '../../../api/objects.ts'
 import type { VolumeRecord, VolumeSlot } from '../../../api/volumes/record.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
+import { packChanges } from '../../loop/pack-changes.ts'
 import type { Change, StoreView, Transaction } from '../../store/types.ts'
 import { isBackedUpFolder } from '../../tasks/default-folders.ts'
 import { awaitsFirstUse } from '../../tasks/folder-ties.ts'
@@ -84,7 +85,7 @@ export class FolderEdits {
       if (!stored) return [{ kind: 'create', object }]
       return isDeepStrictEqual(stored, object) ? [] : [updated(object, {})]
     })
-    return changes.length > 0 ? [changes] : []
+    return packChanges(changes.map((change) => [change]))
   }
 
   #current(record: Volume): Volume {
