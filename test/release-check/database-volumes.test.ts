@@ -158,8 +158,11 @@ t.test('a new service keeps its data, also for a successor of its name', LONG, a
 t.test('an image that moves the directory fails the update, and the old task runs on', LONG, async (t) => {
   const task = await taskOf('db')
   const update = 'service update -q --no-resolve-image --image store:18'
-  const { stdout, stderr } = await n1.swarmctl(`${update} db`.split(' '))
-  t.match(stdout + stderr, 'service db has its data in /pg/data (volume anon-db.pg.data.1), but the new server')
+  await t.rejects(swarmctl(`${update} db`))
+  t.match(
+    await swarmctl('service ps --no-trunc db'),
+    'service db has its data in /pg/data (volume anon-db.pg.data.1), but the new server',
+  )
   t.same([await taskOf('db'), await files('db')], [task, 'rows'])
   await swarmctl(`${update} --mount-add type=volume,src=pg18,dst=/pg db`)
   t.equal((await swarmctl('exec db -- ls /pg')).trim(), '18', 'the way out works')
