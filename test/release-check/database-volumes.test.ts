@@ -1,6 +1,6 @@
 // Outside a project, a database keeps the data in its image's `VOLUME`: also one that the last release has started, and on a worker of it.
 
-import { writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
@@ -44,7 +44,7 @@ async function deploy(): Promise<string> {
     file,
     'services: {db: {image: "store:17", init: true, pull_policy: never, deploy: {update_config: {monitor: 1s}}}}',
   )
-  return swarmctl(`stack deploy --resolve-image never -c ${file} shop`)
+  return swarmctl(`stack deploy --resolve-image never -c ${file} shop`).finally(() => rm(file))
 }
 
 /** The node and id of the service's running task. */
