@@ -197,6 +197,19 @@ t.test(
   },
 )
 
+t.test(
+  'an emptied folder ties nothing after `node rm --force`, unless its node cannot tell a missing disk',
+  async (t) => {
+    for (const [over, place] of [[{}, 'n2'] as const, [{ olderLevel: 17 }, ''] as const]) {
+      const c = await startDatabase()
+      await c.changeNode('n1', () => over)
+      await finds(c, 'n1', 'empty')
+      await request(c, removeNode(controlOf(c), 'n1', true))
+      t.equal(await places(c), place)
+    }
+  },
+)
+
 t.test('a service that is deployed again or renamed waits, and its node cannot be removed meanwhile', async (t) => {
   for (const name of ['db', 'renamed']) {
     const c = await startDatabase(database({ container: WIKI }))

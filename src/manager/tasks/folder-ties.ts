@@ -139,6 +139,14 @@ export function isScaledAway(view: StoreView, { id, spec }: Service, slot: numbe
   return new Set(view.tasksOfService(id).flatMap((task) => (isLive(task) ? task.slot : []))).size >= replicas(spec)
 }
 
+/** The `folderMark` of the folder's node. Empty for a folder that looks emptied, but may lack only its disk. */
+export function markOf(view: StoreView, record: Volume): string {
+  const home = view.get('node', record.nodeId)
+  if (!home) return record.lastMark ?? ''
+  const mark = folderMark(home, record.spec.Name)
+  return mark === EMPTY_FOLDER && hadContents(record) && !knowsDisk(view, record) ? '' : mark
+}
+
 function heldFolders(view: StoreView, slot: Replica): readonly FolderClaim[] {
   return firstOfEach(folderClaims(view, slot).filter((one) => holds(view, slot, one) && !isUnused(view, one)))
 }
@@ -179,11 +187,6 @@ function isRuledOut(slot: SlotSpec, { constraints }: VolumeSlot, home: Node | un
   )
 }
 
-function markOf(view: StoreView, { nodeId, spec, lastMark }: Volume): string | undefined {
-  const home = view.get('node', nodeId)
-  return home ? folderMark(home, spec.Name) : lastMark
-}
-
 /** Whether the folder is empty, and has always been. */
 function isUnused(view: StoreView, { record }: FolderClaim): boolean {
   return !hadContents(record) && !isReplacing(record) && markOf(view, record) === EMPTY_FOLDER
@@ -191,9 +194,7 @@ function isUnused(view: StoreView, { record }: FolderClaim): boolean {
 
 /** An emptied folder is the same only as another empty one: files at its path on another node may be an outdated copy. */
 function hasSame(view: StoreView, { folder, record }: FolderClaim, node: Node): boolean {
-  const mark = markOf(view, record)
-  if (isReplacing(record) || (mark === EMPTY_FOLDER && hadContents(record) && !knowsDisk(view, record))) return false
-  return hasSameFolder(node, { ...folder, path: record.spec.Name }, mark)
+  return !isReplacing(record) && hasSameFolder(node, { ...folder, path: record.spec.Name }, markOf(view, record))
 }
 
 /** Whether the folder's node would tell a disk that is not mounted from a folder that was emptied. */

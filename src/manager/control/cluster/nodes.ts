@@ -13,7 +13,7 @@ import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../../store/types.ts'
-import { folderMark } from '../../tasks/bind-data.ts'
+import { markOf } from '../../tasks/folder-ties.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 import { unneededFolders } from '../../tasks/unneeded-folders.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
@@ -105,12 +105,11 @@ export async function removeNode(context: ControlContext, input: string, force: 
  * node's last report, by which a node with the same files is known, such as the same machine when it joins again.
  */
 function folderNotes(view: StoreView, nodeId: string, force: boolean): readonly Change[] {
-  const node = find(view, 'node', nodeId)
   const unneeded = force ? [] : unneededFolders(view, nodeId).map(({ id }) => id)
   return view.volumesOfNode(nodeId).flatMap((record) => {
     if (unneeded.includes(record.id))
       return record.retiredNode ? [] : updateTo({ ...record, retiredNode: nodeName(view, nodeId) })
-    const lastMark = isFolder(record.spec.Name) ? folderMark(node, record.spec.Name) : ''
+    const lastMark = isFolder(record.spec.Name) ? markOf(view, record) : ''
     return lastMark && lastMark !== record.lastMark ? updateTo({ ...record, lastMark }) : []
   })
 }

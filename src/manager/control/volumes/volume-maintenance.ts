@@ -2,7 +2,7 @@
 // volume is deleted only if the user has named it, or if a node has just reported another volume that contains all of its writes.
 
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
-import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import {
   type FoundCopies,
@@ -159,7 +159,9 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
 }
 
-function hasWaitingReplica(view: StoreView, { slots }: Volume): boolean {
+/** A task that waits for a missing disk has its node already. */
+function hasWaitingReplica(view: StoreView, { slots, nodeId, spec }: Volume): boolean {
+  if (view.get('node', nodeId)?.description.MissingDisks?.includes(pathOfFolder(spec.Name))) return true
   return slots.some(({ service, slot }) =>
     view.tasksOfSlot(view.byName('service', service)?.id ?? '', slot).some(waitsForVolume),
   )

@@ -12,7 +12,7 @@ import { parseTime } from '../../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'
 import { ageMs, endOfWait } from '../../loop/waits.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'
-import { folderMark, hasSameFolder, isSharedPath, lastStarted, writtenPaths } from '../../tasks/bind-data.ts'
+import { hasSameFolder, isSharedPath, lastStarted, writtenPaths } from '../../tasks/bind-data.ts'
 import { nodeMeets, nodeSuitsTask, serviceConstraints } from '../../tasks/constraint.ts'
 import { backedUpFolders } from '../../tasks/default-folders.ts'
 import {
@@ -22,6 +22,7 @@ import {
   folderClaims,
   folderTies,
   isReplacing,
+  markOf,
   mayLeave,
 } from '../../tasks/folder-ties.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
@@ -50,6 +51,7 @@ export class BindKeeper implements Controller {
     if (next?.kind === 'task' && next.spec.ContainerSpec?.Mounts?.length) yield next.serviceId
     else if (next?.kind === 'service' && hasMounts(next)) yield next.id
     else if (next?.kind === 'volume') yield* claimants(next)
+    else if (old?.kind === 'volume') yield* claimants(old)
     else if (next?.kind === 'cluster') for (const { id } of view.list('service').filter(hasMounts)) yield id
     else if (next?.kind === 'node' && old?.kind === 'node' && !isDeepStrictEqual(factsOf(old), factsOf(next))) {
       for (const task of view.tasksOfNode(next.id)) if (task.spec.ContainerSpec?.Mounts?.length) yield task.serviceId
@@ -139,8 +141,7 @@ function isOutdated(view: StoreView, task: Task, folders: readonly DataFolder[],
 
 /** A folder that the operator has let go needs no note in `status`. */
 function leave(view: StoreView, edits: FolderEdits, { folder, record, claim }: FolderClaim, now: Node): void {
-  const before = view.get('node', record.nodeId)
-  const mark = before ? folderMark(before, record.spec.Name) : record.lastMark
+  const mark = markOf(view, record)
   const isSame = mark === EMPTY_FOLDER || hasSameFolder(now, { ...folder, path: record.spec.Name }, mark)
   if (folder.ties === 'never' || record.retiredNode) edits.forget(record, claim)
   else edits.leave(record, claim, isSame ? mark : undefined)
