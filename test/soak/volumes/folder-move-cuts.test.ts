@@ -15,6 +15,15 @@ import { HostDisks } from './host-disks.ts'
 const DEADLINE_MS = 300_000
 const PSQL = 'psql -h 127.0.0.1 -U postgres -qAt'
 
+/** A short cut only interrupts a move. A long one lasts until the node is down, which may end the move. */
+const CUTS = [
+  ['source', false],
+  ['target', false],
+  ['leader', false],
+  ['source', true],
+  ['target', true],
+] as const
+
 const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(7_200_000)
 await cluster.lab.loadImages('voting-app')
@@ -93,8 +102,8 @@ await waitFor('the table', () => sql(n2, 'create table if not exists orders (id 
 const acknowledged: string[] = []
 
 for (const [step, isReached] of Object.entries(STEPS)) {
-  for (const role of ['source', 'target', 'leader'] as const) {
-    const name = `the ${role} loses its power when ${step}`
+  for (const [role, isLong] of CUTS) {
+    const name = `the ${role} loses its power ${isLong ? 'for long ' : ''}when ${step}`
     if (!new RegExp(process.env.CUTS ?? '').test(name)) continue
     t.test(name, { timeout: 4 * DEADLINE_MS }, async (t) => {
       const source = await settled()
@@ -109,9 +118,13 @@ for (const [step, isReached] of Object.entries(STEPS)) {
       const deadlineMs = performance.now() + DEADLINE_MS
       while (!(await isReached(source, target)) && performance.now() < deadlineMs) await setTimeout(2)
       // The lab needs a moment to cut the power, in which the next step would begin.
-      victim.pause('swarmd')
+      await victim.killSwarmd()
       await victim.powerOff()
       t.ok(performance.now() < deadlineMs, 'the move has reached the step')
+      const isDown = async (): Promise<boolean> =>
+        (await cluster.api<{ Status: { State: string } }>(leader, 'GET', `/nodes/${victim.name}`)).Status.State ===
+        'down'
+      if (isLong) await waitFor('the node is down', isDown, DEADLINE_MS)
       await victim.powerOn()
       await disks.mount(victim)
       await victim.boot()
