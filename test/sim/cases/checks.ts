@@ -62,17 +62,21 @@ const DATA = {
     breach: ({ missingWrites }) => missingWrites > 0 && `starts without ${missingWrites} writes`,
   },
 
-  /** A replica stays on the node of its bind-mounted folder. */
+  /** A replica starts on the node of its bind-mounted folder. Only if that node has been away may it borrow a sibling's. */
   'folder-stays': {
     at: 'start',
     marginMs: 0,
     breach: (one) => {
-      const last = earlier(one).at(-1)
+      const { service, machine, place } = one
+      const [first] = earlier(one)
+      const isOfSibling = service.containers.some((other) => other.place !== place && other.machine === machine)
+      const mayBorrow = isOfSibling && (first?.machine.wasAway || fillsNode(service))
       return (
-        has(one.service, 'bind') &&
-        last &&
-        last.machine !== one.machine &&
-        `leaves the folder of ${containerTitle(last)}`
+        has(service, 'bind') &&
+        first &&
+        first.machine !== machine &&
+        !mayBorrow &&
+        `leaves the folder of ${containerTitle(first)}`
       )
     },
   },

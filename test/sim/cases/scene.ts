@@ -202,10 +202,11 @@ export function wantedReplicas(service: Service, { machines }: Scene): number {
   return service.replicas === 'global' ? machines.filter((one) => allows(one, service)).length : service.replicas
 }
 
-/** How many replicas have their data where they cannot run. Only a drain takes a volume along. */
+/** How many replicas have their data where they cannot run. Only a drain takes a volume along, and only without a folder. */
 function strandedReplicas(service: Service): number {
   const strands = (home: Machine): boolean =>
-    !home.isConnected || (has(service, 'volume') && !home.isDrained && !allows(home, service))
+    !home.isConnected ||
+    (!allows(home, service) && (has(service, 'bind') || (has(service, 'volume') && !home.isDrained)))
   return [...service.homes.values()].filter((homes) => homes.some(strands)).length
 }
 
