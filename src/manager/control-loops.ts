@@ -28,6 +28,7 @@ import { ScheduleController } from './schedules/schedule-controller.ts'
 import { BindKeeper } from './volumes/claims/bind-keeper.ts'
 import { HostnameKeeper } from './volumes/claims/hostname-keeper.ts'
 import { ProjectClaims } from './volumes/claims/project-claims.ts'
+import { DatabaseVolumeKeeper } from './volumes/database-volume-keeper.ts'
 import { StayConversion } from './volumes/stay-conversion.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
 
@@ -61,6 +62,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ProjectClaims(),
     new VolumeOwners(),
     new HostnameKeeper(),
+    new DatabaseVolumeKeeper(),
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),

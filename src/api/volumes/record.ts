@@ -4,6 +4,7 @@
 import type { VolumeBackup } from '../backups/records.ts'
 import type { Labels } from '../spec.ts'
 import type { DatedHostname } from '../stacks/former-hostnames.ts'
+import type { MovedFolder } from './folder-moves.ts'
 import type { Lineage, Reached } from './lineage.ts'
 import type { VolumeRestore, VolumeRestored } from './restore.ts'
 
@@ -50,12 +51,12 @@ export interface VolumeRecord {
   readonly guest?: Pick<VolumeSlot, 'service' | 'stack'> | undefined
   /** Only for the source of a bind mount: the slots that have written there and had to leave. `since` is when they left. */
   readonly leftBy?: readonly VolumeSlot[] | undefined
-  /** Only for the source of a bind mount: set once a database server has had its data there. */
+  /** Only for the source of a bind mount: set once its node has reported contents there. */
+  readonly hadContents?: boolean | undefined
+  /** Like `hadContents`, from 0.9.0 or earlier. It stays until a task has run there whose node notes the folder's disk. */
   readonly hasDatabase?: boolean | undefined
-  /** Only for a database's folder: the older ones that its server has left and the operator has dismissed, by `folderMark`. */
-  readonly outdatedFolders?: readonly string[] | undefined
-  /** Only for a database's folder that the operator had moved when its node was removed: the copies with its data, by `folderMark`. */
-  readonly exactCopies?: readonly string[] | undefined
+  /** Only for the source of a bind mount whose node was removed: the last `folderMark` of that node. */
+  readonly lastMark?: string | undefined
   /** Only for the source of a bind mount: the name of its node, if `node rm` has removed that node while no replica needed the folder. */
   readonly retiredNode?: string | undefined
   /** when a task last used the volume (RFC 3339); empty if no task is known to have used it */
@@ -72,6 +73,8 @@ export interface VolumeRecord {
   /** ids of nodes on which a user has asked for a fresh copy */
   readonly copyRequests: readonly string[]
   readonly move?: VolumeMove | undefined
+  /** Only for a folder: the last move that has begun to take it, unless it lay in another folder of that move. */
+  readonly movedFolder?: MovedFolder | undefined
   readonly recovery?: VolumeRecovery | undefined
   /** the last few branches that a copy or a snapshot has replaced while their data was lost, the newest first */
   readonly lostBranches?: readonly LostBranch[] | undefined
@@ -137,6 +140,11 @@ export interface VolumeSlot {
   readonly target?: string
   /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
   readonly database?: string
+  /**
+   * Only for the source of a bind mount: the service's constraints when the folder's node last met them all. If the node fails one of
+   * these, the node has changed. If it fails another, a deployment has ruled it out.
+   */
+  readonly constraints?: readonly string[]
   /** The replica's host name, and when the cluster has recorded it (RFC 3339). */
   readonly hostname?: DatedHostname
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */

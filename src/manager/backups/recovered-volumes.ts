@@ -8,12 +8,17 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { folderMark } from '../tasks/bind-data.ts'
+import { slotsUsing } from '../tasks/default-folders.ts'
 import { nodeName, toSecond } from '../volumes/records/volume-texts.ts'
 import { isKept, tasksMounting, usersOf } from '../volumes/records/volume-users.ts'
+import { formOf } from '../volumes/restores/folder-targets.ts'
 import { withRestore } from '../volumes/restores/restores.ts'
-import { coverageOf } from './coverage.ts'
+import { coverageOf, foldersContaining, standsForFolder } from './coverage.ts'
+import { hasNoData } from './default-looks.ts'
 import { migratedSince } from './migrated-since.ts'
 import { newestSnapshotOf, withoutLastSnapshot } from './missing-snapshots.ts'
+import { waitsForFolders } from './recovered-services.ts'
 import { backupOf, snapshotsOf } from './repository.ts'
 
 export interface RecoveredVolume {
@@ -33,7 +38,8 @@ export interface VolumeSources {
 export function recoveredVolume(view: StoreView, stored: Volume, sources: VolumeSources): RecoveredVolume {
   const { spec, nodeId, storage, presence } = stored
   const volume = withoutOtherNodes(withoutMissing(view, stored, sources))
-  if (isKept(stored) || storage === 'shared') return { volume: undefined, notices: [] }
+  if (isKept(stored) || storage === 'shared' || hasNoData(view, stored) || standsForFolder(view, stored))
+    return { volume: undefined, notices: [] }
   const coverage = coverageOf(view, stored)
   const named = coverage.kind === 'due' ? snapshotsOf(view, stored) : []
   const last = named.find(({ snapshotId }) => sources.snapshots.has(snapshotId)) ?? named[0]
@@ -46,6 +52,7 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
       takenAt: formatTime(snapshot.timeMs),
       requestedAt: formatTime(sources.wallMs),
       sizeBytes: snapshot.sizeBytes,
+      ...formOf(snapshot),
     }
     const migration = last && migratedSince(view, stored, last.index)
     const what = `The snapshot of volume ${spec.Name} (${toSecond(restore.takenAt)})`
@@ -61,7 +68,10 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
   }
   const isMissing = wanted !== undefined || (coverage.kind === 'due' && backupOf(view, stored)?.isLost === true)
   if (isMissing) return { volume, notices: [missingNotice(view, stored, wanted?.takenAt, sources)] }
-  if (isFolder(spec.Name)) return { volume, notices: directoryNotices(view, stored) }
+  if (isFolder(spec.Name))
+    return coverage.kind === 'ignored' && isInStoredFolder(view, stored)
+      ? { volume: undefined, notices: [] }
+      : { volume: withLastMark(view, volume), notices: directoryNotices(view, stored) }
   const hasRun = tasksMounting(view, nodeId, [spec.Name]).some(({ status }) => status.container !== undefined)
   if (presence === 'expected' && !hasRun) return { volume: undefined, notices: [] }
   const reason =
@@ -74,6 +84,14 @@ export function recoveredVolume(view: StoreView, stored: Volume, sources: Volume
     volume,
     notices: [`Volume ${spec.Name} of ${nodeName(view, nodeId)} is not restored: ${reason}. ${remedy(view, stored)}`],
   }
+}
+
+/** Whether all services of the folder wait for a snapshot that has its files. They must not wait for its own record too. */
+function isInStoredFolder(view: StoreView, { nodeId, spec, slots }: Volume): boolean {
+  return foldersContaining(view, nodeId, spec.Name).some(
+    (outer) =>
+      backupOf(view, outer)?.stored && slots.every(({ service }) => outer.slots.some((one) => one.service === service)),
+  )
 }
 
 /** Advice must not name a snapshot that cannot be restored. */
@@ -165,16 +183,32 @@ function matchingNotice(what: string, name: string, newerId: string): string {
 }
 
 function directoryNotices(view: StoreView, volume: Volume): readonly string[] {
-  if (usersOf(view, volume).length === 0) return []
+  if (waitingServices(view, volume).length === 0) return []
   const what = `The folder ${volume.spec.Name} of ${nodeName(view, volume.nodeId)}`
-  return [`${what} is in no backup. ${remedy(view, volume)}`]
+  const same = withLastMark(view, volume).lastMark ? ' A node that has the same files ends it too.' : ''
+  return [`${what} is in no backup. ${remedy(view, volume)}${same}`]
+}
+
+/** A replica does not wait for a folder if a new node has the same small contents. */
+function withLastMark(view: StoreView, volume: Volume): Volume {
+  const node = view.get('node', volume.nodeId)
+  const lastMark = node && folderMark(node, volume.spec.Name)
+  return lastMark ? { ...volume, lastMark } : volume
+}
+
+/** A folder that other nodes had too ties no replica in the stored state, but those nodes are lost as well. */
+function waitingServices(view: StoreView, volume: Volume): readonly (string | undefined)[] {
+  const ofFolder = isFolder(volume.spec.Name) ? slotsUsing(view, volume) : []
+  const users = [...usersOf(view, volume), ...ofFolder.filter(({ service }) => waitsForFolders(view, service))]
+  return [...new Set(users.map(({ service }) => service.spec.Name))]
 }
 
 function remedy(view: StoreView, volume: Volume): string {
   const { nodeId, spec } = volume
-  const waiting = [...new Set(usersOf(view, volume).map(({ service }) => service.spec.Name))]
+  const waiting = waitingServices(view, volume)
+  const use = isFolder(spec.Name) ? `, and run \`swarmctl volume use NODE/${spec.Name}\`` : ''
   if (waiting.length > 0)
-    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it; \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` ends the wait.`
+    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it${use}; \`swarmctl volume rm --force ${nodeId}/${spec.Name}\` ends the wait.`
   const others = [...new Set(tasksMounting(view, nodeId, [spec.Name]).map(({ serviceName }) => serviceName))]
   return others.length > 0 ? `${others.join(', ')} will start without the data.` : 'No service uses it.'
 }

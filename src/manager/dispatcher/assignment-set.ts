@@ -22,6 +22,7 @@ import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { sharedPlacesOf } from '../tasks/shared-places.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
+import { withDatabaseMark } from './database-assignment.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
 
 export interface AssignmentDifference {
@@ -238,7 +239,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    set.push({ kind: 'task', task: { ...withHostname(task), serviceLabels, ...added } })
+    set.push({ kind: 'task', task: withDatabaseMark(view, { ...withHostname(task), serviceLabels, ...added }) })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -20,6 +20,7 @@ import { tasksInSlotOf } from '../placement/slot-room.ts'
 import { hasUntriedNode, needsEndOfPredecessor } from '../scheduler/successor-placement.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
+import { withVolumeOfSlot } from '../tasks/database-volumes.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { lossOf, objectChecks } from '../tasks/lost-objects.ts'
 import { isMigration, isRunningMigration, isToBeRepeated } from '../tasks/migrations.ts'
@@ -357,7 +358,7 @@ export class ServicePlan {
   /** @param before the task that the slot had until now; the new task gets its version if the slot keeps that */
   create(request: Omit<NewTask, 'id'>, before?: Task): Change {
     const kept = before && this.keepsVersion(before) ? asOfTask(this.service, before) : undefined
-    const service = kept ?? this.service
+    const service = withVolumeOfSlot(this.#view, kept ?? this.service, request.slot)
     this.#isIrreversible ||= this.isMigration
     const bare = newTask(service, this.#cluster, { id: this.newId(), index: this.#view.index, ...request }, this.nowMs)
     const log = continuedLog(service, bare, before ?? this.#view.get('task', request.origin.predecessorId ?? ''))

@@ -16,7 +16,7 @@ import { noRestartText, taskObstacles } from '../diagnosis/why-task.ts'
 import { isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeSuitsTask } from '../tasks/constraint.ts'
-import { databaseFolder, mayStartOn } from '../tasks/database-folder.ts'
+import { neededFolders } from '../tasks/folder-ties.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { stopGraceMs } from '../tasks/service-settings.ts'
 import { awaitsNode, hasEnded, isLive, mayRun } from '../tasks/slots.ts'
@@ -55,7 +55,7 @@ export function lateSlot(
   const since = isUnready
     ? task.meta.updatedAt
     : (followsExit0(task) && task.startAfter) || (first.turnAt ?? first.meta.createdAt)
-  if (isStillListed || isStrandedDatabase(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
+  if (isStillListed || isStranded(view, task) || hadGivenUp(service, slot, predecessorOf(view, first)))
     return { since, cause, waiting: task }
   // Count from the task's placement, because a task that has waited long for its node or its volume still needs time to start.
   const placedAt = task.failures ? since : ((first.placement ?? task.placement)?.at ?? since)
@@ -65,13 +65,16 @@ export function lateSlot(
   return { since, cause, waiting: task }
 }
 
-/** No timeout helps a database server whose data is on a node that it may not use. A node that is only down may be rebooting. */
-function isStrandedDatabase(view: StoreView, task: Task): boolean {
-  const folder = task.nodeId === '' && task.status.wait?.For === 'node' && databaseFolder(view, task)
-  if (!folder || view.list('node').some((node) => node.id !== folder.home?.id && mayStartOn(view, folder, node)))
-    return false
-  const { home } = folder
-  return !home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task)
+/** No timeout helps a replica whose folder is on a node that it may not use. A node that is only down may be rebooting. */
+function isStranded(view: StoreView, task: Task): boolean {
+  if (task.nodeId !== '' || task.status.wait?.For !== 'volume') return false
+  const service = view.get('service', task.serviceId)
+  return (service ? neededFolders(view, service, task.slot) : []).some(({ record }) => {
+    const home = view.get('node', record.nodeId)
+    return (
+      !record.move && !record.restore && (!home || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task))
+    )
+  })
 }
 
 /** A successor that has got as far as its own start no longer waits for the old task. */
@@ -101,7 +104,7 @@ function timeoutMs(view: StoreView, service: Service, task: Task, nowMs: number)
   const before = predecessorOf(view, task)
   const graceMs = Math.max(stopGraceMs(task.spec), before?.stopGraceMs ?? 0)
   const startingMs = STARTING_TIMEOUT_MS + StartPeriod / 1e6 + hookTimeMs(task.serviceLabels) + graceMs
-  if (isUnallocated(service, task)) return STALLED_TIMEOUT_MS
+  if (isUnallocated(service, task) || task.status.wait?.For === 'disk') return STALLED_TIMEOUT_MS
   const wait = taskWait(task, nowMs)?.For
   if (wait === 'readiness') return parseTime(task.meta.createdAt) + StartPeriod / 1e6 - parseTime(task.meta.updatedAt)
   if (wait !== 'node' && wait !== 'volume' && wait !== 'volume-move') return startingMs
@@ -130,8 +133,8 @@ function waitingText(view: StoreView, task: Task, before: Task | undefined, nowM
     return withCause(`${slotName(view, task)} runs, but is not ready`, task.status.cause, 'without-output')
   const failed = hasEnded(task) ? task : task.failures && before
   const wait = startWait(view, task, nowMs)
-  const isHeldByTask = wait !== undefined && 'TaskID' in wait
-  if (failed && !awaitsNode(task) && !isHeldByTask) return `${slotName(view, task)} has failed: ${failureText(failed)}`
+  const isHeld = wait !== undefined && ('TaskID' in wait || wait.For === 'disk')
+  if (failed && !awaitsNode(task) && !isHeld) return `${slotName(view, task)} has failed: ${failureText(failed)}`
   const [obstacle = task.status.state, ...details] = taskObstacles(view, task, nowMs)
   const text =
     (!replacesError(wait) && withCause(task.status.error, task.status.cause, 'without-output')) ||

@@ -1,12 +1,13 @@
 // Rules for rebalancing a service: whether its tasks can be moved at all, and whether they can be moved now.
 
+import { taskSpecOf } from '../../api/mounts/database-volumes.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { formerNodeName } from '../../api/services/service-labels.ts'
 import type { MountSpec } from '../../api/spec.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { sharedPaths } from '../placement/shared-binds.ts'
 import type { StoreView } from '../store/types.ts'
-import { claimedDirectories, followsBindData } from '../tasks/bind-data.ts'
+import { folderClaims } from '../tasks/folder-ties.ts'
 import { isMigration } from '../tasks/migrations.ts'
 import { podOf } from '../tasks/pods.ts'
 import { isGlobal, isJob, replicas } from '../tasks/service-settings.ts'
@@ -63,20 +64,20 @@ export function obstacleOf(
  * because a move creates the new task from them.
  */
 export function movableTasks(view: StoreView, service: Service): readonly Task[] {
-  const { TaskTemplate: template = {}, Labels: serviceLabels = {} } = service.spec
+  const [template, serviceLabels] = [taskSpecOf(service), service.spec.Labels ?? {}]
   const live = view.tasksOfService(service.id).filter(isLive)
   const slots = new Map<number, number>()
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
   return live
     .filter((task) => isRunning(task) && !task.leaving && slots.get(task.slot) === 1 && !isHeldByData(view, task))
-    .filter((task) => !followsBindData(view, service) || claimedDirectories(view, task).length === 0)
+    .filter((task) => folderClaims(view, task).every(({ folder }) => folder.ties === 'never'))
     .filter((task) => sharedPaths(view, task).length === 0)
     .map((task) => ({ ...task, spec: template, serviceLabels }))
 }
 
 /** Describes the first two mounts of local disks for a message; empty if the service has no such mounts. */
-function localData({ spec }: Service): string {
-  const local = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(isLocal)
+function localData(service: Service): string {
+  const local = (taskSpecOf(service).ContainerSpec?.Mounts ?? []).filter(isLocal)
   const names = local.map((mount) => `${mount.Type ?? 'volume'} ${mount.Source || mount.Target || ''}`)
   return someOf(names, 2)
 }

@@ -8,9 +8,9 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { statusAfter } from '../loop/task-status.ts'
-import { bindHomePreferences } from '../placement/bind-home-filter.ts'
 import { filledSourcePreference } from '../placement/bind-source-filter.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
+import { diskPreference } from '../placement/disk-preference.ts'
 import type { Filter, SharedFilter } from '../placement/filter.ts'
 import {
   diskPressure,
@@ -25,6 +25,7 @@ import {
   Tally,
   usesWireguard,
 } from '../placement/filters.ts'
+import { folderPreferences } from '../placement/folder-preferences.ts'
 import { formerNodePreference } from '../placement/former-node.ts'
 import { mayKeepRoom, stoppedForMoves } from '../placement/kept-room.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
@@ -236,10 +237,11 @@ export class PlacementPass {
     const preferred = this.#map.get(filter?.preferredNodeId ?? '')
     const forBinds = isFree
       ? [
-          bindHomePreferences(this.#view, task),
+          folderPreferences(this.#view, task),
           formerNodePreference(task),
           sharedBindPreferences(this.#view, task),
           filledSourcePreference(this.#view, task),
+          diskPreference(this.#view, task),
         ].reduce(combined)
       : []
     const preferences = combined(companions?.preferences ?? [], forBinds)

@@ -20,6 +20,7 @@ import { routeLabelsOf } from '../http/route-labels-of.ts'
 import { plainVolumes } from '../rbac/plain-volumes.ts'
 import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView, Transaction } from '../store/types.ts'
+import { withInheritedVolumes } from '../tasks/database-volumes.ts'
 import { hasBeenSingle } from '../tasks/empty-replicas.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
@@ -88,7 +89,8 @@ export function creationOf(view: StoreView, service: Service): Transaction {
       'ALREADY_EXISTS',
       `name conflicts with an existing object: service ${spec.Name} already exists`,
     )
-  return [...checks, { kind: 'create', object: withRoutesChecked(view, withSchedule(view, undefined, service)) }]
+  const routed = withRoutesChecked(view, withSchedule(view, undefined, service))
+  return [...checks, { kind: 'create', object: withInheritedVolumes(wholeView(view), routed) }]
 }
 
 /** @throws {CodedError} if `next` refers to a missing object, or one of its ports or routes is taken */

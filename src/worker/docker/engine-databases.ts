@@ -6,11 +6,13 @@ import type Docker from 'dockerode'
 import type { Container } from '../../api/database/guess.ts'
 import { databaseLabel, databaseRole } from '../../api/database/role.ts'
 import { type Program, programOf } from '../../api/database/twin.ts'
+import type { Task } from '../../api/objects.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Databases, DataDirectory, LabelsOf, ServerContainer } from '../executor.ts'
 import { serverOn, type Writer } from '../server-on.ts'
 import { NODE_ID_LABEL, SERVICE_NAME_LABEL, TASK_ID_LABEL } from './container-body.ts'
+import { keepDatabase } from './database-volumes.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import { STEP_NODE_LABEL } from './hook-plan.ts'
@@ -67,6 +69,10 @@ export class EngineDatabases implements Databases {
       return [{ containerId: Id, directory, name, taskId: Labels?.[TASK_ID_LABEL] }]
     })
     return (await Promise.all(servers).finally(() => done.abort())).flat()
+  }
+
+  keep(task: Task, containerId: string): Promise<void> {
+    return keepDatabase(this.#engine.docker(), task, containerId, () => this.disable(containerId))
   }
 
   /** Unlike a removal, this keeps the container's log and files. */

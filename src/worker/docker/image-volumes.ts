@@ -1,6 +1,8 @@
 // Mounts named volumes at the `VOLUME`s of a task's image (api/mounts/image-volumes.ts).
 
-import { mkdir, readdir, rename } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import type Docker from 'dockerode'
 import { imageVolumeMount, unmountedVolumes, withImageVolumes } from '../../api/mounts/image-volumes.ts'
 import { expectsImageVolumes, movedVolumesText, type ProjectService } from '../../api/mounts/moved-image-volumes.ts'
@@ -15,6 +17,9 @@ import { taskFailed } from '../executor.ts'
 import { declaredVolumes } from './declared-volumes.ts'
 import { unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
+import type { InspectedContainer } from './observed.ts'
+
+export type NamedMount = MountSpec & { readonly Source: string }
 
 type Replica = Pick<Task, 'serviceId' | 'serviceName' | 'serviceLabels' | 'slot'>
 
@@ -42,14 +47,18 @@ async function holdsData(docker: Docker, replica: Replica, path: string): Promis
   const name = last
     ? last.Mounts.find(({ Destination }) => Destination === path)?.Name
     : slotVolumeName(imageVolumeMount(serviceLabels[STACK_LABEL] ?? '', serviceName, path).Source ?? '', slot)
-  const volume = name && (await docker.getVolume(encodeURIComponent(name)).inspect().catch(unlessGone))
+  return name !== undefined && hasFiles(docker, name)
+}
+
+export async function hasFiles(docker: Docker, name: string): Promise<boolean> {
+  const volume = await docker.getVolume(encodeURIComponent(name)).inspect().catch(unlessGone)
   if (!volume) return false
   // A folder that cannot be read may hold data.
   return (await readdir(volume.Mountpoint).catch(() => undefined))?.length !== 0
 }
 
 /** The replica's newest container that has run on this node. */
-async function lastContainer(docker: Docker, replica: Replica): Promise<Docker.ContainerInfo | undefined> {
+export async function lastContainer(docker: Docker, replica: Replica): Promise<Docker.ContainerInfo | undefined> {
   const { serviceId, serviceName, slot } = replica
   const filters = { label: [`com.docker.swarm.service.id=${serviceId}`] }
   return (await docker.listContainers({ all: true, filters }))
@@ -73,30 +82,49 @@ export async function withKeptVolumes(engine: EngineClient, task: Task, spec: Co
     const wanted = imageVolumeMount(stack, serviceName, path)
     const mount = { ...wanted, Source: slotVolumeName(wanted.Source ?? '', slot) }
     const found = await docker.getVolume(encodeURIComponent(mount.Source)).inspect().catch(unlessGone)
-    // The name alone must not give a task another stack's data, or a volume with options.
-    if (found && (found.Labels?.[STACK_LABEL] !== stack || Object.keys(found.Options ?? {}).length > 0)) continue
-    if (choice === 'keep') mounts.push(await withEarlierData(docker, task, mount))
+    if (found && !isOfStack(found, stack)) continue
+    if (choice === 'keep') mounts.push(await withDataOf(docker, await lastContainer(docker, task), mount))
     else if (found?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined) mounts.push(mount)
   }
   return withImageVolumes(spec, mounts)
+}
+
+/** The name alone must not give a task another stack's data, or a volume with options. */
+export function isOfStack({ Labels, Options }: Docker.VolumeInspectInfo, stack: string | undefined): boolean {
+  return Labels?.[STACK_LABEL] === stack && Object.keys(Options ?? {}).length === 0
 }
 
 /**
  * Moves the data of the predecessor's anonymous volume into the named one. The predecessor may still run: its mount follows the directory.
  * If the directory cannot be moved, the task mounts the anonymous volume itself, as Compose does.
  */
-async function withEarlierData(docker: Docker, task: Task, mount: MountSpec & { Source: string }): Promise<MountSpec> {
-  const last = await lastContainer(docker, task)
+export async function withDataOf(
+  docker: Docker,
+  last: Pick<Docker.ContainerInfo, 'Mounts'> | undefined,
+  mount: NamedMount,
+): Promise<MountSpec> {
   const { Name = '' } = last?.Mounts.find(({ Destination }) => Destination === mount.Target) ?? {}
   const earlier = isAnonymousName(Name) ? await docker.getVolume(Name).inspect().catch(unlessGone) : undefined
   if (!earlier) return mount
   try {
     if ((await readdir(earlier.Mountpoint)).length === 0) return mount
     await docker.createVolume({ Name: mount.Source, Labels: { ...mount.VolumeOptions?.Labels } })
+    await writeFile(movedMark(earlier.Mountpoint), '')
     await rename(earlier.Mountpoint, (await docker.getVolume(encodeURIComponent(mount.Source)).inspect()).Mountpoint)
   } catch {
+    await rm(movedMark(earlier.Mountpoint), { force: true }).catch(() => {})
     return { ...mount, Source: Name }
   }
   await mkdir(earlier.Mountpoint)
   return mount
+}
+
+/** Whether another start of the container would find an anonymous volume empty, because its data has moved to a named one. */
+export function hasMovedData({ Mounts }: InspectedContainer): boolean {
+  return (Mounts ?? []).some(({ Name = '', Source }) => isAnonymousName(Name) && existsSync(movedMark(Source)))
+}
+
+/** The engine removes this file with the volume. */
+function movedMark(directory: string): string {
+  return join(dirname(directory), 'swarmd-moved')
 }

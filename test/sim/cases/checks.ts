@@ -50,7 +50,7 @@ const RECOVERY_MS = 30_000
 const RETRY_MS = 45_000
 /** An update waits a minute for a program to listen, or for a silent node. So does a job. */
 const LONGEST_WAIT_MS = 90_000
-/** A drain stops its tasks anyway after this time, and a replica leaves the folder of a silent node. */
+/** A drain stops its tasks anyway after this time. */
 const DEADLINE_MS = 300_000
 const RESTART_DELAY_MS = 5_000
 
@@ -62,17 +62,21 @@ const DATA = {
     breach: ({ missingWrites }) => missingWrites > 0 && `starts without ${missingWrites} writes`,
   },
 
-  /** A replica stays on the node of its bind-mounted folder. */
+  /** A replica starts on the node of its bind-mounted folder. Only if that node has been away may it borrow a sibling's. */
   'folder-stays': {
     at: 'start',
     marginMs: 0,
     breach: (one) => {
-      const last = earlier(one).at(-1)
+      const { service, machine, place } = one
+      const [first] = earlier(one)
+      const isOfSibling = service.containers.some((other) => other.place !== place && other.machine === machine)
+      const mayBorrow = isOfSibling && (first?.machine.wasAway || fillsNode(service))
       return (
-        has(one.service, 'bind') &&
-        last &&
-        last.machine !== one.machine &&
-        `leaves the folder of ${containerTitle(last)}`
+        has(service, 'bind') &&
+        first &&
+        first.machine !== machine &&
+        !mayBorrow &&
+        `leaves the folder of ${containerTitle(first)}`
       )
     },
   },

@@ -15,16 +15,19 @@ import { storedServiceSpec } from '../../../api/validation/defaults.ts'
 import { validateServiceSize } from '../../../api/validation/sizes.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { homeOfCommand } from '../../placement/bind-home-filter.ts'
 import { sharedBindFilter } from '../../placement/shared-binds.ts'
 import { newService, type Writer } from '../../specs/service-changes.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
 import { followsBindData } from '../../tasks/bind-data.ts'
+import { folderClaims } from '../../tasks/folder-ties.ts'
 import { mountSettings, slotOf } from '../../tasks/mount-settings.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { hasEnded, isLive, isRunning, newest } from '../../tasks/slots.ts'
+import { neededVolumes } from '../../volumes/claims/needed-volumes.ts'
 import { replicaOf, STAND_IN_MODE, standInLabels, standInTask } from '../../volumes/claims/stand-in.ts'
+import { excludedData } from '../../volumes/placement/excluded-data.ts'
+import { hasLastingSlot } from '../../volumes/records/volume-users.ts'
 import { hostnameHidesServer } from './one-off-hostname.ts'
 import { nodeOfMounts } from './one-off-node.ts'
 
@@ -121,16 +124,24 @@ function nodeOfLocalData(view: StoreView, service: Service, { slot }: StandsFor)
   const mounts = service.spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
   if (!mounts.some(({ Type = 'volume' }) => Type === 'bind' || (Type === 'volume' && slot === 0))) return undefined
   // The scheduler finds these nodes itself, and names the data if the command has to wait.
-  if (followsBindData(view, service) && homeOfCommand(view, slotOf(service, slot))) return undefined
+  const claims = followsBindData(view, service) ? folderClaims(view, { ...slotOf(service, slot), oneOff: {} }) : []
+  if (claims.length > 0) return undefined
   const placed = view.tasksOfSlot(service.id, slot).filter(({ nodeId }) => view.get('node', nodeId))
   const last = newest(placed.filter(isRunning)) ?? newest(placed)
-  // A job follows the service whose directory it binds, and that service may have moved since the job's last run.
-  return last && !sharedBindFilter(view, { ...last, nodeId: '' }) ? last.nodeId : undefined
+  // A job follows the service whose data it mounts, and that service may have moved since the job's last run.
+  const next = last && { ...last, nodeId: '' }
+  const follows = next && (sharedBindFilter(view, next) || followsVolume(view, next))
+  return follows ? undefined : last?.nodeId
+}
+
+function followsVolume(view: StoreView, task: Task): boolean {
+  if (hasLastingSlot(view, task)) return false
+  return neededVolumes(view, task).length > 0 || excludedData(view, task) !== undefined
 }
 
 /** Refuses the command at once, because its task would wait for the volume for as long as the other writer exists. */
 function requireNoSoleWriter(view: StoreView, service: Service, { serviceName: name, slot }: StandsFor): void {
-  for (const mount of dataMounts(slotOf(service, slot))) {
+  for (const mount of dataMounts(slotOf({ id: service.id, spec: service.spec }, slot))) {
     if (!mount.writes || mount.isBind) continue
     const isWriter = (task: Task): boolean =>
       isLive(task) &&

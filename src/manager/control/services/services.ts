@@ -32,6 +32,7 @@ import {
   type Writer,
   withStopGrace,
 } from '../../specs/service-changes.ts'
+import { checkSharing } from '../../specs/sharing-checks.ts'
 import { requireWayBack } from '../../specs/way-back.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
@@ -126,6 +127,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       checkExternalRollback(view, next.spec, current)
     }
     checkExternalPod(view, next.spec, current.spec)
+    if (!rollback) checkSharing(wholeView(view), next.spec)
     const timed = withStopGrace(view, current, withoutStop(next, writer.wallMs), request.stopGraceMs)
     const transaction = replacementOf(view, current, withScaleNoted(current, timed))
     id = current.id
@@ -147,14 +149,8 @@ function withScaleNoted(current: Service, next: Service): Service {
   return isZero === hasZeroReplicas(current.spec) ? next : { ...next, scaled: isZero ? 'to-zero' : 'from-zero' }
 }
 
-/** @param deployed the services that are deployed with this one */
-export function specWarnings(
-  view: StoreView,
-  spec: ServiceSpec,
-  before?: ServiceSpec,
-  deployed?: readonly ServiceSpec[],
-): readonly string[] {
-  const role = before ? undefined : roleLine(view, spec, deployed)
+export function specWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
+  const role = before ? undefined : roleLine(view, spec)
   // Check against the whole store, because a route may use the middleware of a service that the caller cannot see.
   const ofRoutes = routeWarnings(wholeView(view), spec).map((text) => redactedText(view, text))
   return [

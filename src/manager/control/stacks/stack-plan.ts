@@ -34,6 +34,7 @@ import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isSoleServer } from '../../tasks/sole-server.ts'
+import { failoverLine } from '../services/failover-line.ts'
 import { freshStartWarnings } from '../services/fresh-start-warnings.ts'
 import { roleLine } from '../services/role-line.ts'
 import { tasksReplaced } from '../services/tasks-replaced.ts'
@@ -253,12 +254,13 @@ function withDataNotes(view: StoreView, action: PlannedAction, { Services }: Wan
   const specs = Services.map(({ Spec }) => Spec)
   const spec = action.Kind === 'service' && specs.find(({ Name }) => Name === action.Name)
   if (!spec) return action
-  const Role = roleLine(view, spec, specs)
+  const [Role, NoFailover] = [roleLine(view, spec), failoverLine(view, spec)]
   const stopsFirst = !!action.Tasks && spec.UpdateConfig?.Order === 'start-first' && isSoleServer(view, spec)
   const Warnings = writerWarnings(view, spec, view.byName('service', action.Name)?.spec, action.Tasks ?? 0)
   return {
     ...action,
     ...(Role && { Role }),
+    ...(NoFailover && { NoFailover }),
     ...(stopsFirst && { StopsFirst: true }),
     ...(Warnings.length > 0 && { Warnings }),
   }

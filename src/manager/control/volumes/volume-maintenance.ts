@@ -2,7 +2,7 @@
 // volume is deleted only if the user has named it, or if a node has just reported another volume that contains all of its writes.
 
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
-import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import {
   type FoundCopies,
@@ -20,10 +20,10 @@ import type { Links } from '../../links/links.ts'
 import type { NodeCommands } from '../../links/node-commands.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
-import { folderMark } from '../../tasks/database-folder.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../../volumes/claims/binding.ts'
 import { hasWriter } from '../../volumes/claims/slot-data.ts'
+import { waitsForVolume } from '../../volumes/moves/gathering.ts'
 import { nodeObstacle } from '../../volumes/moves/targets.ts'
 import { contestedVolumes, isContested, relativesOf } from '../../volumes/records/lines.ts'
 import { nodeName, toSecond, volumeReference } from '../../volumes/records/volume-texts.ts'
@@ -132,7 +132,8 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   )
   const giveUp = `use --force to give ${state === 'missing' ? 'it' : 'the volume'} up${copies.length > 0 ? `, and to delete its copies ${copies.join(' and ')}` : ''}`
   const refusals: Partial<Record<typeof state, string>> = {
-    'in use': 'volume is in use',
+    // Another service may use a folder for which a replica waits. It claims the folder again.
+    ...(!(force && isFolder(volume.spec.Name) && hasWaitingReplica(view, volume)) && { 'in use': 'volume is in use' }),
     restoring: beingRestored(volume),
     moving: 'volume is being moved: `swarmctl volume move --stop` ends that',
     ...(!force && {
@@ -158,22 +159,17 @@ export async function removeVolume(context: MaintenanceContext, id: string, forc
   await deleteVolume(context, volume, state !== 'unreachable' && state !== 'missing')
 }
 
+/** A task that waits for a missing disk has its node already. */
+function hasWaitingReplica(view: StoreView, { slots, nodeId, spec }: Volume): boolean {
+  if (view.get('node', nodeId)?.description.MissingDisks?.includes(pathOfFolder(spec.Name))) return true
+  return slots.some(({ service, slot }) =>
+    view.tasksOfSlot(view.byName('service', service)?.id ?? '', slot).some(waitsForVolume),
+  )
+}
+
 /** Forgets that replicas have left their data in a directory. The claims of others stay, and the keeper removes a record without claims. */
 async function dismissLeftData(context: MaintenanceContext, { id }: Volume): Promise<void> {
-  await proposeCurrent(context, (view) => {
-    const old = findVolume(view, id)
-    const { hasDatabase, leftBy = [], nodeId, outdatedFolders = [], spec } = old
-    const node = view.get('node', nodeId)
-    // The files stay, and the database must not take them for a copy later.
-    const marks = node ? leftBy.map(({ database = spec.Name }) => folderMark(node, database)) : []
-    const present = (hasDatabase ? leftBy : []).flatMap(({ service, slot }) => view.volumesOfSlot(service, slot))
-    const noted = [...new Set(present)]
-      .filter((one) => one.id !== id && one.spec.Name === spec.Name)
-      .map((one) =>
-        updated(one, { outdatedFolders: [...new Set([...(one.outdatedFolders ?? []), ...outdatedFolders, ...marks])] }),
-      )
-    return [updated(old, { leftBy: undefined }), ...noted]
-  })
+  await proposeCurrent(context, (view) => [updated(findVolume(view, id), { leftBy: undefined })])
 }
 
 /**

@@ -46,6 +46,7 @@ import { awaitsNode, hasEnded, hasNoNode, isLive, isOlder, isRunning, isStarting
 import { volumeLines } from '../../volumes/advice/problems.ts'
 import { volumeWaitReason } from '../../volumes/placement/task-wait-lines.ts'
 import { whyRoutes } from '../routes/routes.ts'
+import { failoverLine } from '../services/failover-line.ts'
 import { jobSummaryJson } from '../services/job-json.ts'
 import { rebalanceStatus } from '../services/rebalance.ts'
 import { roleLine } from '../services/role-line.ts'
@@ -115,7 +116,7 @@ export function whyService(
     ...volumes(view, service, nowMs),
     ...few(lateWriteLines(view, service), (line) => line),
     ...forcedStops(view, tasks),
-    ...[roleLine(view, service.spec) ?? []].flat(),
+    ...[roleLine(view, service.spec) ?? [], failoverLine(view, service.spec) ?? []].flat(),
     ...unresumedLines(view, service),
   ]
   const waits = [

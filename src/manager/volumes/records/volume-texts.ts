@@ -1,5 +1,6 @@
 // Says how messages name a node, a volume, a time and a recovery.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeRecovery } from '../../../api/volumes/record.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
@@ -21,6 +22,10 @@ export function nodeReference(view: StoreView, nodeId: string): string {
 export function distinctNodeName(view: StoreView, nodeId: string): string {
   const name = nodeName(view, nodeId)
   return nodeReference(view, nodeId) === name ? name : `${name} (${nodeId.slice(0, 12)})`
+}
+
+export function nounOf({ spec }: Volume): string {
+  return isFolder(spec.Name) ? 'directory' : 'volume'
 }
 
 /** The name that selects the volume in commands, such as `n3/shop_data`. */

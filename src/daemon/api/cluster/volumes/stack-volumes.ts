@@ -3,6 +3,7 @@
 import type { Node } from '../../../../api/objects.ts'
 import { STACK_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorMessage } from '../../../../lib/errors.ts'
+import { forgetStackFolders } from '../../../../manager/control/volumes/forget-stack-folders.ts'
 import { forgetVolume } from '../../../../manager/control/volumes/volume-maintenance.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { nodeName } from '../../../../manager/volumes/records/volume-texts.ts'
@@ -69,6 +70,7 @@ async function removeAll(server: Server, call: Call, state: ManagerState): Promi
       if (volume && !problem) await forgetVolume(maintenanceOf(server, state, call), volume)
     }
   }
+  await forgetStackFolders(maintenanceOf(server, state, call), call.id)
   sendJson(call, 200, [...outcomes.values()].flat())
 }
 
