@@ -220,6 +220,21 @@ t.test('the wait ends for a service that the leader excepts, and no task waits u
   t.match(descriptions().at(-1), { BindSources: { [PATH]: 'missing' }, MissingDisks: undefined })
 })
 
+t.test('what an excepted task writes into the mount point is no copy, also after the disk was back', async (t) => {
+  const { clock, machine, assign, boot, tell, runs } = await node(t)
+  const STAND_IN = { ...UNMOUNTED, hasData: true }
+  await boot(UNMOUNTED)
+  await tell({ diskWaits: { exceptServices: ['one'] } })
+  t.equal(await assign(task('one')), 'running')
+  machine.found = STAND_IN
+  t.equal(await assign(task('other')), 'preparing')
+  machine.found = MOUNTED
+  await clock.advance(5_000)
+  t.ok(runs('other'))
+  await boot(STAND_IN)
+  t.equal(await assign(task('next')), 'preparing')
+})
+
 async function opened(machine: Machine): Promise<FolderDisks> {
   const disks = new FolderDisks({ access: machine, onChange: () => {}, clock: new VirtualClock(), log: silentLog })
   await disks.open()
@@ -234,7 +249,7 @@ t.test('no command reads the folder until its data is given up, which outlasts a
   machine.found = UNMOUNTED
   const volume = { id: 'v', name: `${PATH}/`, stamp: '' }
   const hold = { kind: 'hold', volumes: [volume], maxPauseMs: 0 } as const
-  const refusal = { code: 'CONFLICT', message: 'the disk of /srv/pg is missing: mount /dev/sdb1 at /srv' }
+  const refusal = { code: 'CONFLICT', message: /^the disk of \/srv\/pg is missing: mount \/dev\/sdb1 at \/srv, / }
   await t.rejects(requireDisks(disks, hold), refusal)
   await t.rejects(requireDisks(disks, { kind: 'send', volume, sinceMs: 0 }), refusal)
   await disks.forget(PATH)

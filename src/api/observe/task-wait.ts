@@ -192,7 +192,7 @@ function writerText({ Data = 'its data', IsSoleWriter, ...other }: OtherWriter):
 
 function diskText({ Data, Node, FileSystem, Volume = '' }: WorkerWait): string {
   const giveUp = shellText(['swarmctl', 'volume', 'rm', '--force', Volume])
-  return `the missing disk of ${Data} on node ${Node}: mount ${FileSystem}, or start without that data by \`${giveUp}\` or the service's label ${BINDS_LABEL}=anywhere`
+  return `the missing disk of ${Data} on node ${Node}: mount ${FileSystem}, or start without that data by \`${giveUp}\` or the service's label ${BINDS_LABEL}=anywhere, and create the folder if it is missing`
 }
 
 function otherTask({ Task, IsOld }: OtherTask): string {

@@ -5,9 +5,14 @@ import type { DiskWaits } from '../../api/messages/dispatcher.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { FileSystem } from './disk-access.ts'
 
+export interface DiskRecord extends FileSystem {
+  /** the id of the file system on which a task has started without this one; files there are no copy of the data */
+  readonly standInId?: string
+}
+
 export interface StoredDisks {
   /** by path: where the folder was when it last had data, the oldest record first */
-  readonly folders: ReadonlyMap<string, FileSystem>
+  readonly folders: ReadonlyMap<string, DiskRecord>
   /** as the last leader has sent it, because the node may start tasks without one */
   readonly waits: DiskWaits | undefined
 }
@@ -47,7 +52,7 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
 }
 
-function isRecord(entry: [string, unknown]): entry is [string, FileSystem] {
+function isRecord(entry: [string, unknown]): entry is [string, DiskRecord] {
   const { id, name, kind } = fieldsOf(entry[1])
   return typeof id === 'string' && typeof name === 'string' && (kind === 'local' || kind === 'network')
 }

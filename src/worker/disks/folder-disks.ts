@@ -13,7 +13,7 @@ import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { DiskAccess, FileSystem, FolderLook } from './disk-access.ts'
-import { decodeDisks, encodeDisks } from './disk-file.ts'
+import { type DiskRecord, decodeDisks, encodeDisks } from './disk-file.ts'
 
 export interface FolderDisksOptions {
   readonly access: DiskAccess
@@ -39,10 +39,12 @@ const LOOK_WITHIN_MS = 5_000
 
 export class FolderDisks {
   readonly #options: FolderDisksOptions
-  #folders = new Map<string, FileSystem>()
+  #folders = new Map<string, DiskRecord>()
   #waits: DiskWaits | undefined
   /** whether the last look has found the data, for each of `#folders` that has had a look */
   readonly #isPresent = new Map<string, boolean>()
+  /** the id of the file system that the last look has found in place of a missing one */
+  readonly #foundInstead = new Map<string, string>()
   readonly #looks = new Map<string, Promise<void>>()
   readonly #writes = new Mutex()
   #hasUnsaved = false
@@ -110,6 +112,17 @@ export class FolderDisks {
     return this.absentAround(paths)
   }
 
+  /** Call this when the task is about to write. What it writes without a disk must not end the wait of other tasks. */
+  beginWriting(task: Task): void {
+    for (const path of this.#waits ? this.#recordsAround(dataFolders(task).map((one) => one.path)) : []) {
+      const standInId = this.#foundInstead.get(path)
+      if (standInId === undefined) continue
+      this.#folders.set(path, { ...this.#folders.get(path)!, standInId })
+      this.#hasUnsaved = true
+      void this.#save()
+    }
+  }
+
   /** Gives up the data of the folder, and of those in it. */
   async forget(folder: string): Promise<void> {
     for (const path of this.#folders.keys()) if (isWithin(path, folder)) this.#drop(path)
@@ -163,7 +176,9 @@ export class FolderDisks {
     const { log, onChange } = this.#options
     const before = this.#folders.get(path)
     const wasPresent = this.#isPresent.get(path)
-    if (found === 'failing' || (!found.hasData && found.fileSystem.id !== before?.id)) {
+    this.#foundInstead.delete(path)
+    if (found === 'failing' || isElsewhere(found, before)) {
+      if (before && found !== 'failing') this.#foundInstead.set(path, found.fileSystem.id)
       if (!before || wasPresent === false) return
       this.#isPresent.set(path, false)
       log.warn({ path, fileSystem: before.name }, 'the disk of a folder is missing')
@@ -182,7 +197,7 @@ export class FolderDisks {
     this.#hasUnsaved ||= before?.id !== fileSystem.id || before.name !== fileSystem.name
     // Each look moves the record to the end, so the limit drops the folder that has been out of use for longest.
     this.#folders.delete(path)
-    this.#folders.set(path, fileSystem)
+    this.#folders.set(path, { ...before, ...fileSystem })
     this.#isPresent.set(path, true)
     if (this.#folders.size <= MAX_BIND_SOURCES) return
     const paths = [...this.#folders.keys()]
@@ -192,6 +207,7 @@ export class FolderDisks {
   #drop(path: string): void {
     if (this.#folders.delete(path)) this.#hasUnsaved = true
     this.#isPresent.delete(path)
+    this.#foundInstead.delete(path)
   }
 
   /** After a failure, the next look writes again. */
@@ -206,4 +222,9 @@ export class FolderDisks {
       })
     })
   }
+}
+
+/** Whether the folder's data, if it has any, is not where the node has looked. */
+function isElsewhere({ hasData, fileSystem }: Exclude<FolderLook, 'failing'>, record: DiskRecord | undefined): boolean {
+  return fileSystem.id !== record?.id && (!hasData || fileSystem.id === record?.standInId)
 }

@@ -12,7 +12,9 @@ export async function requireDisks(disks: Pick<FolderDisks, 'findAbsent'>, comma
   const absent = folders.length > 0 ? await disks.findAbsent(folders) : undefined
   if (!absent) return
   const { path, fileSystem, isMissing } = absent
-  const problem = isMissing ? `is missing: mount ${fileSystem.name}` : 'does not answer'
+  const problem = isMissing
+    ? `is missing: mount ${fileSystem.name}, or give its data up with \`swarmctl volume rm --force\``
+    : 'does not answer'
   throw new CodedError('CONFLICT', `the disk of ${path} ${problem}`)
 }
 

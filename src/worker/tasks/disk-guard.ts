@@ -11,7 +11,7 @@ import type { Step } from './next-step.ts'
 import type { TaskEntry } from './task-entry.ts'
 
 export interface DiskGuardOptions {
-  readonly disks: Pick<FolderDisks, 'absentAround' | 'foldersOf' | 'guards' | 'hasRecord' | 'look'>
+  readonly disks: Pick<FolderDisks, 'absentAround' | 'beginWriting' | 'foldersOf' | 'guards' | 'hasRecord' | 'look'>
   readonly poke: (entry: TaskEntry) => void
   readonly scope: Scope
   readonly clock: Clock
@@ -42,7 +42,9 @@ export class DiskGuard {
     if (!task || !needsFolders || this.#options.disks.foldersOf(task).length === 0) return false
     const hasLooked = this.#looked === entry
     if (hasLooked && !this.#absent(task)) {
-      if (beginsWriting) this.#watchForData(task)
+      if (!beginsWriting) return false
+      this.#options.disks.beginWriting(task)
+      this.#watchForData(task)
       return false
     }
     this.#held.add(entry)
