@@ -1,6 +1,6 @@
 // Outside a project, a database keeps the data in its image's `VOLUME`: also one that the last release has started, and on a worker of it.
 
-import { writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
@@ -44,7 +44,7 @@ async function deploy(): Promise<string> {
     file,
     'services: {db: {image: "store:17", init: true, pull_policy: never, deploy: {update_config: {monitor: 1s}}}}',
   )
-  return swarmctl(`stack deploy --resolve-image never -c ${file} shop`)
+  return swarmctl(`stack deploy --resolve-image never -c ${file} shop`).finally(() => rm(file))
 }
 
 /** The node and id of the service's running task. */
@@ -158,8 +158,11 @@ t.test('a new service keeps its data, also for a successor of its name', LONG, a
 t.test('an image that moves the directory fails the update, and the old task runs on', LONG, async (t) => {
   const task = await taskOf('db')
   const update = 'service update -q --no-resolve-image --image store:18'
-  const { stdout, stderr } = await n1.swarmctl(`${update} db`.split(' '))
-  t.match(stdout + stderr, 'service db has its data in /pg/data (volume anon-db.pg.data.1), but the new server')
+  await t.rejects(swarmctl(`${update} db`))
+  t.match(
+    await swarmctl('service ps --no-trunc db'),
+    'service db has its data in /pg/data (volume anon-db.pg.data.1), but the new server',
+  )
   t.same([await taskOf('db'), await files('db')], [task, 'rows'])
   await swarmctl(`${update} --mount-add type=volume,src=pg18,dst=/pg db`)
   t.equal((await swarmctl('exec db -- ls /pg')).trim(), '18', 'the way out works')
