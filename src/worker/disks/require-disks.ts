@@ -4,6 +4,7 @@
 import type { NodeCommand } from '../../api/messages/node-command.ts'
 import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import type { FolderDisks } from './folder-disks.ts'
 
 /** @throws {CodedError} CONFLICT */
@@ -12,8 +13,9 @@ export async function requireDisks(disks: Pick<FolderDisks, 'findAbsent'>, comma
   const absent = folders.length > 0 ? await disks.findAbsent(folders) : undefined
   if (!absent) return
   const { path, fileSystem, isMissing } = absent
+  const giveUp = shellText(['swarmctl', 'volume', 'rm', '--force', `NODE/${path}`])
   const problem = isMissing
-    ? `is missing: mount ${fileSystem.name}, or give its data up with \`swarmctl volume rm --force\``
+    ? `is missing: mount ${fileSystem.name}, or give its data up with \`${giveUp}\``
     : 'does not answer'
   throw new CodedError('CONFLICT', `the disk of ${path} ${problem}`)
 }
