@@ -4,7 +4,7 @@
 import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { findOptional } from '../../store/lookup.ts'
-import { type MaintenanceContext, removeVolume } from './volume-maintenance.ts'
+import { forgetVolume, type MaintenanceContext, removeVolume } from './volume-maintenance.ts'
 import { matchingVolumes } from './volumes.ts'
 
 /** `removeVolume`, which also gives up the data on a missing disk. @param input an id, a name, or `node/name` */
@@ -15,12 +15,13 @@ export async function removeVolumeOrFolder(context: MaintenanceContext, input: s
   const node = volume ? view.get('node', volume.nodeId) : nodeName ? findOptional(view, 'node', nodeName) : undefined
   const path = name?.startsWith('/') ? pathOfFolder(name) : ''
   const isMissing = node?.status.state === 'ready' && node.description.MissingDisks?.includes(path)
-  if (!isMissing || ambiguous) return removeVolume(context, input, force)
+  if (!isMissing || ambiguous || volume?.move || volume?.restore) return removeVolume(context, input, force)
   if (!force)
     throw new CodedError(
       'CONFLICT',
       `remove ${path}: its disk is missing: mount it, or use --force, so that its tasks start without that data`,
     )
-  if (volume) await removeVolume(context, volume.id, force)
+  // `removeVolume` would refuse, because the task that waits is on the node already.
+  if (volume) await forgetVolume(context, volume)
   await commands.call(node.id, { kind: 'remove', name: path }, signal)
 }
