@@ -350,13 +350,14 @@ const AVAILABILITY = {
       serving(service).some(({ machine }) => !allows(machine, service)) && `still runs ${list(serving(service))}`,
   },
 
-  /** No two replicas share a node while another node, which was always there, has never had one. A scale or a move may choose otherwise. */
+  /** No two replicas share a node while another node, which was always there, has never had one. A scale, a move or a borrowed folder may choose otherwise. */
   'replicas-spread': {
     at: 'all times',
     marginMs: RECOVERY_MS,
     breach: (service, { machines, steps }) => {
       const all = serving(service)
-      const isChosen = service.owner || steps.has('scale') || steps.has('move')
+      const mayBorrow = has(service, 'bind') && machines.some(({ wasAway }) => wasAway)
+      const isChosen = service.owner || mayBorrow || steps.has('scale') || steps.has('move')
       const free = machines.find((one) => !one.wasAway && !service.containers.some(({ machine }) => machine === one))
       const isShared = all.length === service.replicas && new Set(all.map(({ machine }) => machine)).size < all.length
       return isShared && !isChosen && free && `leaves ${free.name} free, with ${list(all)}`

@@ -1,7 +1,7 @@
 // Cases about where a service's data is (docs/design/simulator.md#folder-cases). SEED and ROUNDS choose other generated ones.
 
 import t from 'tap'
-import { soakTest } from '../../support/soak.ts'
+import { quickTest, soakTest } from '../../support/soak.ts'
 import type { FolderCase, FolderStep } from './folder-case.ts'
 import { folderCaseOf, runFolderCase } from './run-folder-case.ts'
 
@@ -23,23 +23,28 @@ function aCase(given: Partial<FolderCase>, ...kinds: readonly FolderStep['kind']
   return { ...PLAIN, ...given, steps: kinds.map((kind) => ({ kind, node: 0, seconds: 30 })) }
 }
 
+/** `make test` runs this many of the cases, and the soak runs the others. */
+const QUICK_CASES = 8
+
 const CASES = {
   'any program waits for its folder in a drain, until a printed command': aCase({ ending: 1 }, 'drain'),
-  'each of two databases waits for its folder': aCase({ program: 'postgres', company: 'database' }, 'drain'),
-  'a changed label of its node releases no folder': aCase({}, 'unlabel', 'add a constraint that all meet'),
   'a task waits for its disk': aCase({ data: 'mount point' }, 'reboot without the disk'),
-  'a node resumes no task without its disk': aCase({ data: 'folder on a disk' }, 'resume without the disk'),
   'a folder moves with the volume of its replica': aCase({ company: 'volume' }, 'move', 'drain'),
   'a copy made by hand takes over after `volume use`': aCase({ program: 'declared' }, 'move by hand', 'retire'),
-  'a folder of logs ties nothing': aCase({ data: 'log folder', ending: 0 }, 'drain'),
   'a backup has the folder': aCase({ company: 'volume' }, 'back up'),
   'the replicas of a project share their volume': aCase({ data: 'project volume' }, 'scale to 2', 'drain'),
   'a job gets no empty volume': aCase({ data: 'volume' }, 'run a job'),
   "a database keeps its image's volume": aCase({ data: 'image volume', program: 'postgres' }, 'crash', 'deploy again'),
+  'each of two databases waits for its folder': aCase({ program: 'postgres', company: 'database' }, 'drain'),
+  'a changed label of its node releases no folder': aCase({}, 'unlabel', 'add a constraint that all meet'),
+  'a node resumes no task without its disk': aCase({ data: 'folder on a disk' }, 'resume without the disk'),
+  'a folder of logs ties nothing': aCase({ data: 'log folder', ending: 0 }, 'drain'),
+  'a database waits for its folder below level 18': aCase({ program: 'postgres', isLarge: true, level: 'old' }, 'drain'),
+  'a running database takes its anonymous data along': aCase({ data: 'image volume', program: 'postgres', level: 'raised' }, 'drain'),
 }
 
-for (const [name, given] of Object.entries(CASES))
-  t.test(name, async (t) => t.strictSame(await runFolderCase(given), undefined))
+for (const [at, [name, given]] of Object.entries(CASES).entries())
+  (at < QUICK_CASES ? quickTest : soakTest)(name, async (t) => t.strictSame(await runFolderCase(given), undefined))
 
 soakTest('generated cases break no check', async (t) => {
   const first = Number(process.env.SEED ?? 1)

@@ -8,6 +8,7 @@ import type { MountSpec } from '../../../src/api/spec.ts'
 import { COPIES_LABEL, COPY_EVERY_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'
 import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
+import { removeVolume } from '../../../src/manager/control/volumes/volume-maintenance.ts'
 import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
 import { type StoreView, type Transaction, updateTo } from '../../../src/manager/store/types.ts'
 import type { Run } from '../checks/cluster-client.ts'
@@ -25,6 +26,7 @@ const [LAST_REFUSED_LEVEL, STORED_LEVEL] = [OLDEST_LEVEL - 1, 5]
 const ACCESS = 'serial=0A,root=r,until=2100-01-01T00:00:00Z,address=tcp://m1:2376'
 
 /** If their node were only silent, each of these would start on another one within seconds. */
+const FOLDER = '/srv/bound'
 const WRITERS: Readonly<Record<string, MountSpec>> = {
   copied: {
     Source: 'copied',
@@ -32,7 +34,7 @@ const WRITERS: Readonly<Record<string, MountSpec>> = {
     VolumeOptions: { Labels: { [COPIES_LABEL]: '1', [COPY_EVERY_LABEL]: '5s' } },
   },
   shared: { Source: 'shared', Target: '/d', VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } },
-  bound: { Type: 'bind', Source: '/srv/bound', Target: '/d' },
+  bound: { Type: 'bind', Source: FOLDER, Target: '/d' },
 }
 const NAMES = Object.keys(WRITERS)
 
@@ -57,6 +59,9 @@ export const FLOOR_SCENARIOS = {
       await refuse(stage, machine)
       await drainAndUpdate(stage, machine)
       await install(stage, machine, OLDEST_LEVEL)
+      await expectReturn(stage, machine, ['copied', 'shared'])
+      // The folder does not leave in a drain.
+      await stage.changeNodes([stage.nodeOf(machine)], { Availability: 'active' })
       await expectReturn(stage, machine)
     })
   },
@@ -69,6 +74,8 @@ export const FLOOR_SCENARIOS = {
       await refuse(stage, machine)
       await drainAndUpdate(stage, machine)
       await stage.ask({ text: `node rm --force ${machine.host}`, perform: (context) => removeNode(context, id, true) })
+      const folder = stage.view.volumeAt(id, FOLDER)
+      if (folder) await stage.ask({ text: 'volume rm --force', perform: (context) => removeVolume(context, folder.id, true) })
       const hasMoved = (name: string): boolean => stage.isWhole(name) && isElsewhere(stage, name, machine)
       await stage.expect(RETURNS, 'all run on other nodes', TIMEOUT_MS, () => NAMES.every(hasMoved))
       await install(stage, machine, OWN_FEATURE_LEVEL)
@@ -170,10 +177,10 @@ async function staysRefused(stage: Stage, machine: SimMachine, seconds: number):
   }
 }
 
-async function expectReturn(stage: Stage, machine: SimMachine): Promise<void> {
+async function expectReturn(stage: Stage, machine: SimMachine, names = NAMES): Promise<void> {
   await stage.expect(NAMED, `status no longer names ${machine.host}`, 30_000, () => stage.listed(machine) === '')
   const isDone = (name: string): boolean => !stage.client.lackOf(stage.service(name)) && stage.isWhole(name)
-  await stage.expect(RETURNS, 'each runs once, in its newest version', TIMEOUT_MS, () => NAMES.every(isDone))
+  await stage.expect(RETURNS, 'each runs once, in its newest version', TIMEOUT_MS, () => names.every(isDone))
 }
 
 function expectRunning(stage: Stage, property: typeof RETURNS | typeof OPENS, runs: readonly Run[]): void {
