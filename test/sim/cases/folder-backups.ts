@@ -27,7 +27,9 @@ export async function checkBackup(world: FolderWorld): Promise<void> {
   const run = runsJson(store).Run!
   world.trace(`the backup: ${JSON.stringify(run.Volumes)}`)
   if (run.Failed) {
-    const isSound = members.length === cluster.nodes.length && members.every(({ folders }) => folders.at(world.source) && !folders.lacksDisk)
+    const isSound =
+      members.length === cluster.nodes.length &&
+      members.every(({ folders }) => folders.at(world.source) && !folders.lacksDisk)
     if (isSound) world.breach('backup-is-whole', `the backup fails: ${run.Error ?? JSON.stringify(run.Volumes)}`)
     return
   }

@@ -107,7 +107,18 @@ const disturbedMove = fc
   .tuple(
     fc.record({ kind: oneOf('move'), node: oneOf(0), seconds: oneOf(...PAUSES) }),
     fc.record({
-      kind: oneOf('power off', 'reboot without the disk', 'cut', 'restart swarmd', 'election', 'stop the move', 'drain', 'scale to 2', 'update', 'remove by force'),
+      kind: oneOf(
+        'power off',
+        'reboot without the disk',
+        'cut',
+        'restart swarmd',
+        'election',
+        'stop the move',
+        'drain',
+        'scale to 2',
+        'update',
+        'remove by force',
+      ),
       node: oneOf(0, 1),
       seconds: oneOf(30, 1),
     }),

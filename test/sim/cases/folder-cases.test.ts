@@ -39,8 +39,14 @@ const CASES = {
   'a changed label of its node releases no folder': aCase({}, 'unlabel', 'add a constraint that all meet'),
   'a node resumes no task without its disk': aCase({ data: 'folder on a disk' }, 'resume without the disk'),
   'a folder of logs ties nothing': aCase({ data: 'log folder', ending: 0 }, 'drain'),
-  'a database waits for its folder below level 18': aCase({ program: 'postgres', isLarge: true, level: 'old' }, 'drain'),
-  'a running database takes its anonymous data along': aCase({ data: 'image volume', program: 'postgres', level: 'raised' }, 'drain'),
+  'a database waits for its folder below level 18': aCase(
+    { program: 'postgres', isLarge: true, level: 'old' },
+    'drain',
+  ),
+  'a running database takes its anonymous data along': aCase(
+    { data: 'image volume', program: 'postgres', level: 'raised' },
+    'drain',
+  ),
 }
 
 for (const [at, [name, given]] of Object.entries(CASES).entries())

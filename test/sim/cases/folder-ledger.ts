@@ -70,7 +70,9 @@ export class FolderLedger {
   }
 
   get owned(): readonly Owned[] {
-    return [...this.#owned].flatMap(([key, one]) => (this.#givenUp.has(key) || this.#released.has(one.service) ? [] : one))
+    return [...this.#owned].flatMap(([key, one]) =>
+      this.#givenUp.has(key) || this.#released.has(one.service) ? [] : one,
+    )
   }
 
   /** The nodes that have this data under its name, also on a disk that is not mounted. */
@@ -84,7 +86,9 @@ export class FolderLedger {
 
   /** `volume rm --force`. Returns a function that takes the act back, for a refusal. */
   giveUp(node: CaseNode, name: string): () => void {
-    const keys = this.#keys((one) => dataName(one.last.name) === dataName(name) && (one.node === node || this.homesOf(one).includes(node)))
+    const keys = this.#keys(
+      (one) => dataName(one.last.name) === dataName(name) && (one.node === node || this.homesOf(one).includes(node)),
+    )
     const added = keys.filter((key) => !this.#givenUp.has(key))
     for (const key of added) this.#givenUp.add(key)
     return () => {

@@ -11,7 +11,11 @@ export const FIT = 'node.labels.fit==yes'
 
 const STACK = { [STACK_LABEL]: 'shop' } as const
 
-const OF_UP = { 'io.swarmctl.volumes': 'stay', 'io.swarmctl.first-start': '10m', 'io.swarmctl.image-volumes': 'keep' } as const
+const OF_UP = {
+  'io.swarmctl.volumes': 'stay',
+  'io.swarmctl.first-start': '10m',
+  'io.swarmctl.image-volumes': 'keep',
+} as const
 
 export function mainSpec(given: FolderCase, Name: string): ServiceSpec {
   const { data, program, replicas, label, company } = given

@@ -147,9 +147,11 @@ function scale(world: FolderWorld, Replicas: number): Promise<string> {
 
 async function move(world: FolderWorld, from: CaseNode, to: CaseNode): Promise<void> {
   const refusal = await world.move(from, world.source, to.name)
-  const isFirst = world.given.steps[0]?.kind === 'move' && world.given.steps.filter(({ kind }) => kind === 'move').length === 1
+  const isFirst =
+    world.given.steps[0]?.kind === 'move' && world.given.steps.filter(({ kind }) => kind === 'move').length === 1
   const isFree = world.ledger.owned.some(({ node }) => node === from) && !to.volumes.contentsOf(world.source)?.length
-  if (refusal && isFirst && isFree && ties(world.given) && world.source !== MOUNT_POINT) world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
+  if (refusal && isFirst && isFree && ties(world.given) && world.source !== MOUNT_POINT)
+    world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
 }
 
 function crash({ engine }: CaseNode): void {
@@ -207,7 +209,8 @@ async function retire(world: FolderWorld, node: CaseNode): Promise<void> {
   const needed = wantedData(world).find((one) => ledger.homesOf(one).every((home) => home === node))
   if (blocker) {
     const hasData = node.volumes.disks().length > 0 || (ties(given) && node.folders.all().some(([, all]) => all.length))
-    if (!hasData && node.isOn && given.label === 'none') world.breach('node-is-held', `${node.name} is held for nothing`)
+    if (!hasData && node.isOn && given.label === 'none')
+      world.breach('node-is-held', `${node.name} is held for nothing`)
     return
   }
   if (needed) world.breach('node-is-held', `${node.name} may leave with ${needed.last.name} of ${needed.service}`)

@@ -26,7 +26,8 @@ export function wantedData({ cluster: { store }, ledger, given }: FolderWorld): 
   const wanted = store.list('task').filter(({ desiredState }) => desiredState === 'running' || desiredState === 'ready')
   return ledger.owned.filter(
     ({ service, slot, last }) =>
-      (ties(given) || !isFolder(last.name)) && wanted.some((task) => task.serviceName === service && task.slot === slot),
+      (ties(given) || !isFolder(last.name)) &&
+      wanted.some((task) => task.serviceName === service && task.slot === slot),
   )
 }
 
@@ -56,13 +57,16 @@ export async function endWaits(world: FolderWorld): Promise<void> {
     tried.add(`${who} ${line}`)
     const refusal = await remedyOf(world, task, line)!()
     // For a mount point, the refusal says what to do.
-    if (refusal && !refusal.includes('is a mount point')) world.breach('wait-ends', `${who} prints \`${line}\`, which is refused: ${refusal}`)
+    if (refusal && !refusal.includes('is a mount point'))
+      world.breach('wait-ends', `${who} prints \`${line}\`, which is refused: ${refusal}`)
   }
 }
 
 /** Once the data is given up, a task needs its folder like a new one. Returns whether a node has lacked it. */
 function createSource({ members, source }: FolderWorld, { nodeId }: Task): boolean {
-  const lacking = members.filter(({ name, isOn, folders }) => isOn && !folders.at(source) && (!nodeId || name === nodeId))
+  const lacking = members.filter(
+    ({ name, isOn, folders }) => isOn && !folders.at(source) && (!nodeId || name === nodeId),
+  )
   for (const { folders } of lacking) folders.set(source, [])
   return lacking.length > 0
 }
@@ -148,12 +152,17 @@ function remedyOf(world: FolderWorld, task: Task, line: string): Remedy | undefi
   const service = cluster.store.byName('service', last) ? last : task.serviceName
   const [, label] = /--label-add (\S+)=anywhere/.exec(line) ?? []
   const [, constraint] = /--constraint-rm (\S+)/.exec(line) ?? []
-  if (line.startsWith('node update --availability active')) return () => world.updateNode(last, { Availability: 'active' })
+  if (line.startsWith('node update --availability active'))
+    return () => world.updateNode(last, { Availability: 'active' })
   if (constraint) return () => world.constrain((all) => all.filter((one) => one !== constraint), service)
   if (label)
     return () => {
       ledger.release(service)
-      return world.updateService(line, (spec) => ({ ...spec, Labels: { ...spec.Labels, [label]: 'anywhere' } }), service)
+      return world.updateService(
+        line,
+        (spec) => ({ ...spec, Labels: { ...spec.Labels, [label]: 'anywhere' } }),
+        service,
+      )
     }
   if (!place) return undefined
   const { node, name, reference } = place

@@ -164,7 +164,8 @@ export class FolderWorld {
   }
 
   #logOf(who: string): Log {
-    const error: Log['error'] = ({ err }, text) => this.breach('no-error', `${who}: ${text}: ${errorMessage(err ?? '')}`)
+    const error: Log['error'] = ({ err }, text) =>
+      this.breach('no-error', `${who}: ${text}: ${errorMessage(err ?? '')}`)
     const warn: Log['warn'] = (fields, text) => this.trace(`${who}: ${text} ${JSON.stringify(fields)}`)
     const log: Log = { ...silentLog, warn, error, fatal: error, child: () => log }
     return log
@@ -185,7 +186,10 @@ export class FolderWorld {
         } else if (next?.kind === 'volume') {
           const { id, nodeId, spec, presence, slots, move, problem } = next
           const claims = slots.map(({ service, slot }) => `${service}.${slot}`)
-          show(id, `record ${nodeId}/${spec.Name} ${presence} [${claims}] ${move?.phase ?? ''} ${problem?.message ?? ''}`)
+          show(
+            id,
+            `record ${nodeId}/${spec.Name} ${presence} [${claims}] ${move?.phase ?? ''} ${problem?.message ?? ''}`,
+          )
         } else if (old?.kind === 'volume') show(old.id, `record ${old.nodeId}/${old.spec.Name} is gone`)
       }
     })

@@ -102,8 +102,11 @@ function setLevel(world: FolderWorld, featureLevel: number): Promise<string> {
 
 /** After a move, no other node has the data under its name, unless the operator has copied it there. */
 function checkOldFolders({ given, members, source, named, breach }: FolderWorld): void {
-  if (!named.has(source) || given.data === 'shared folder' || given.steps.some(({ kind }) => kind.endsWith('by hand'))) return
-  const reachable = members.filter(({ isOn }) => isOn).map(({ name, folders }) => ({ name, writes: folders.at(source) }))
+  if (!named.has(source) || given.data === 'shared folder' || given.steps.some(({ kind }) => kind.endsWith('by hand')))
+    return
+  const reachable = members
+    .filter(({ isOn }) => isOn)
+    .map(({ name, folders }) => ({ name, writes: folders.at(source) }))
   for (const { name, writes: [first] = [] } of reachable) {
     const twin = first?.wallMs && reachable.find((other) => other.name !== name && has(other.writes, first))
     if (twin) breach('move-is-asked', `both ${name} and ${twin.name} have ${source} after its move`)

@@ -285,7 +285,9 @@ export class SimulatedEngine {
         health: 'none',
         ports,
         ...(commandHooks('pre_stop', task.serviceLabels).length > 0 && { hasPreStop: true }),
-        ...(this.imageVolumes.size > 0 && { volumes: task.spec.ContainerSpec?.Mounts?.some(isImageVolume) ? 'named' : 'anonymous' }),
+        ...(this.imageVolumes.size > 0 && {
+          volumes: task.spec.ContainerSpec?.Mounts?.some(isImageVolume) ? 'named' : 'anonymous',
+        }),
       },
       hooks: this.#hooks.get(task.id) ?? new SimulatedHooks(task, this.#clock),
       task,

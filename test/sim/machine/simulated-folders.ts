@@ -40,7 +40,9 @@ export class SimulatedFolders {
 
   /** Whether the data disk is not mounted, and nothing has been written in its place. */
   get lacksDisk(): boolean {
-    return !this.#isMounted && ![...this.#root].some(([path, writes]) => isWithin(path, MOUNT_POINT) && writes.length > 0)
+    return (
+      !this.#isMounted && ![...this.#root].some(([path, writes]) => isWithin(path, MOUNT_POINT) && writes.length > 0)
+    )
   }
 
   /** Never hides files. */

@@ -7,8 +7,8 @@ import { ACCESS_LABEL_PREFIX } from '../../../src/api/rbac/remote-access.ts'
 import type { MountSpec } from '../../../src/api/spec.ts'
 import { COPIES_LABEL, COPY_EVERY_LABEL, VOLUMES_LABEL, WAIT_LABEL } from '../../../src/api/volumes/labels.ts'
 import { removeNode } from '../../../src/manager/control/cluster/nodes.ts'
-import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { removeVolume } from '../../../src/manager/control/volumes/volume-maintenance.ts'
+import { OWN_FEATURE_LEVEL } from '../../../src/manager/store/own-level.ts'
 import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
 import { type StoreView, type Transaction, updateTo } from '../../../src/manager/store/types.ts'
 import type { Run } from '../checks/cluster-client.ts'
@@ -75,7 +75,8 @@ export const FLOOR_SCENARIOS = {
       await drainAndUpdate(stage, machine)
       await stage.ask({ text: `node rm --force ${machine.host}`, perform: (context) => removeNode(context, id, true) })
       const folder = stage.view.volumeAt(id, FOLDER)
-      if (folder) await stage.ask({ text: 'volume rm --force', perform: (context) => removeVolume(context, folder.id, true) })
+      if (folder)
+        await stage.ask({ text: 'volume rm --force', perform: (context) => removeVolume(context, folder.id, true) })
       const hasMoved = (name: string): boolean => stage.isWhole(name) && isElsewhere(stage, name, machine)
       await stage.expect(RETURNS, 'all run on other nodes', TIMEOUT_MS, () => NAMES.every(hasMoved))
       await install(stage, machine, OWN_FEATURE_LEVEL)
