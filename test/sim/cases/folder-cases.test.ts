@@ -50,7 +50,9 @@ const CASES = {
 }
 
 for (const [at, [name, given]] of Object.entries(CASES).entries())
-  (at < QUICK_CASES ? quickTest : soakTest)(name, async (t) => t.strictSame(await runFolderCase(given), undefined))
+  (at < QUICK_CASES ? quickTest : soakTest)(name, async (t) => {
+    t.strictSame(await runFolderCase(given), undefined)
+  })
 
 soakTest('generated cases break no check', async (t) => {
   const first = Number(process.env.SEED ?? 1)
