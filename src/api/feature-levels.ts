@@ -34,7 +34,7 @@ export const LEVELS = {
   folderMoves: 18,
   /** A leader of 0.9.0 would back up only the folders that a label names. */
   folderBackups: 18,
-  /** A leader of 0.9.0 would spread the replicas of a project's service, each with a volume of its own. */
+  /** A leader of 0.9.0 would give a project's second replica, a job or a reader an empty volume on another node. */
   sharedVolumes: 18,
   /** A leader of 0.9.0 would start a database on a fresh volume of its image. */
   imageDatabases: 18,

@@ -129,7 +129,7 @@ export const SERVICE = {
   }),
   database: row({
     label: 'io.swarmctl.database',
-    help: 'the data directory of a database: one server runs on it at a time, and waits for its folder; none: the service is no database',
+    help: 'the data directory of a database: one server runs on it at a time; none: the service is no database',
     format: formatOf('an absolute path in the container, or none', ['none', '/data'], directoryOf),
     unset: 'guessed from the image and the command',
     role: 'deployer',
