@@ -74,9 +74,9 @@ t.test('a folder beside a volume and rsync', { ...LONG }, async (t) => {
   // The cluster knows a folder only through a service, so the volume gets one too. Both times include its stop and start.
   const timeMove = async (name: string, mount: string): Promise<number> => {
     const flags = '--quiet --no-resolve-image -l io.swarmctl.pull-policy=never --init --update-monitor 1s'
-    await lab.swarmctl('node update --availability pause n1 n3')
+    for (const node of ['n1', 'n3']) await lab.swarmctl(`node update --availability pause ${node}`)
     await lab.swarmctl(`service create ${flags} --name user --mount ${mount},dst=/data busybox sleep 9999`)
-    await lab.swarmctl('node update --availability active n1 n3')
+    for (const node of ['n1', 'n3']) await lab.swarmctl(`node update --availability active ${node}`)
     await lab.until('the cluster knows it', () => lab.swarmctl(`volume inspect n2/${name}`))
     const tookMs = await timeMs(() => lab.swarmctl(`volume move n2/${name} n3`))
     await cluster.reset('user')
