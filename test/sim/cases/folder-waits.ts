@@ -117,7 +117,7 @@ function hasRoom(world: FolderWorld, task: Task): boolean {
 function hasCause(world: FolderWorld): boolean {
   const { given, ledger, service } = world
   const constraints = service.spec.TaskTemplate?.Placement?.Constraints ?? []
-  const yields = given.label === 'none' && isFolder(world.source) && given.company !== 'volume'
+  const yields = given.level !== 'old' && given.label === 'none' && isFolder(world.source) && given.company !== 'volume'
   const isBarred = (node: CaseNode): boolean =>
     !isOpen(world, node) || (!yields && constraints.includes(`node.hostname!=${node.name}`))
   const tying = ledger.owned.filter(({ last }) => ties(given) || !isFolder(last.name))
