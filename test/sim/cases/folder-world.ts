@@ -23,7 +23,7 @@ export interface FolderFailure {
 }
 
 /** A node reports its folders and is found to be down within this time. */
-export const SETTLE_MS = 30_000
+const SETTLE_MS = 30_000
 const ANSWER_MS = 60_000
 
 export class FolderWorld {

@@ -18,7 +18,7 @@ export type FileSystem = Map<string, Write[]>
 export class SimulatedFolders {
   /** Whether a folder with files is too large for a digest. */
   areLarge = false
-  /** called when a folder changes whose digest the node has reported */
+  /** called when the node has renamed a folder, or one changes whose digest it has reported */
   onChange: () => void = () => {}
   readonly #host: string
   readonly #clock: Clock
@@ -88,6 +88,7 @@ export class SimulatedFolders {
     for (let number = 2; this.at(free); number++) free = `${keepAs}-${number}`
     this.set(free, writes)
     this.set(path, undefined)
+    this.onChange()
   }
 
   readers(): SourceReaders {

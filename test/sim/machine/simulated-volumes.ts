@@ -378,6 +378,7 @@ export class SimulatedVolumes implements NodeVolumes {
     this.#installed.add(volume.id)
     folders.rename(volume.name, keepAs)
     folders.set(volume.name, writes)
+    folders.onChange()
     this.onFolder(volume.name)
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
   }
