@@ -152,9 +152,10 @@ export class FolderLedger {
       const own = this.#owned.get(key)
       const isGivenUp = this.#givenUp.delete(key) || this.#released.has(serviceName)
       if (!own || has(found, own.last) || isGivenUp || (isFolder(name) && !isData(this.#given))) continue
+      const lendsEmpty = isFolder(name) && this.#given.data.endsWith('stop') && hasSibling(node, task)
       if (this.#chosen.get(key)?.(node, found)) this.#chosen.delete(key)
       else if (this.#isRuledOut(task, own)) continue
-      else if (this.#mayBorrow(name) && siblings.some(({ last }) => has(found, last)))
+      else if (this.#mayBorrow(name) && (siblings.some(({ last }) => has(found, last)) || lendsEmpty))
         this.#borrowers.add(`${id} ${name}`)
       else this.#breach('own-data', `${what}, without its last one on ${own.node.name}`)
     }
@@ -184,6 +185,11 @@ export class FolderLedger {
 
 export function has(writes: readonly Write[] | undefined, { id, name }: Write): boolean {
   return writes?.some((one) => one.id === id && one.name === name) === true
+}
+
+/** A sibling that writes only when it stops has an empty folder to lend. */
+function hasSibling({ volumes }: CaseNode, { serviceId, slot }: Task): boolean {
+  return [...volumes.running.values()].some((other) => other.serviceId === serviceId && other.slot !== slot)
 }
 
 function keyOf(service: string, slot: number, name: string): string {

@@ -121,6 +121,8 @@ function hasCause(world: FolderWorld): boolean {
   const isBarred = (node: CaseNode): boolean =>
     !isOpen(world, node) || (!yields && constraints.includes(`node.hostname!=${node.name}`))
   const tying = ledger.owned.filter(({ last }) => ties(given) || !isFolder(last.name))
+  const alwaysTies = ties(given) && given.label !== 'none'
+  if (alwaysTies && tying.length === 0) return world.members.some(isBarred) || world.members.length < 3
   return tying.some((one) => ledger.homesOf(one).some(isBarred)) || (ties(given) && world.members.length < 3)
 }
 
