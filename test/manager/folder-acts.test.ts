@@ -53,6 +53,15 @@ async function deploy(c: SmallCluster, Name: string, stack: string, ...Constrain
   return [...warnings, await places(c, `new-${Name}`)]
 }
 
+t.test('a printed command quotes a folder with a space, which would otherwise name another volume', async (t) => {
+  const Mounts = [{ Type: 'bind', Source: '/srv/team docs', Target: '/data' }] as const
+  const c = await startDatabase(database({ container: { ...WIKI, Mounts } }))
+  await c.takeDown('n1')
+  await places(c)
+  t.match(waitText(c), "swarmctl volume rm --force 'n1//srv/team docs'")
+  t.notMatch(waitText(c), /`[^`']*team docs/)
+})
+
 t.test('the label `anywhere` ends the wait, and the new folder ties once the label is gone', async (t) => {
   const c = await startDatabase()
   await c.setAvailability('n1', 'drain')

@@ -4,6 +4,7 @@
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { countText } from '../../lib/text/count-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
@@ -98,7 +99,7 @@ function listBroken(context: StepContext): Promise<readonly string[]> {
 /** The commands that end the restores of these snapshots; empty if there is none. */
 function restoresOf(view: StoreView, ids: readonly string[]): string {
   const volumes = view.list('volume').filter(({ restore }) => restore && ids.includes(restore.snapshotId))
-  const commands = new Set(volumes.map(({ spec }) => `"swarmctl backup restore --stop ${spec.Name}"`))
+  const commands = new Set(volumes.map(({ spec }) => `"swarmctl backup restore --stop ${shellText([spec.Name])}"`))
   return commands.size > 0 ? someOf([...commands], NAMED) : ''
 }
 

@@ -2,6 +2,7 @@
 // scheduler's own filters. In doubt it predicts that the successor fits: resources count as free if a task is about to release them.
 
 import type { Node, Service, Task } from '../../api/objects.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { networksOfTask } from '../addresses/wanted-networks.ts'
 import { explain, passes, refusalOf } from '../placement/filters.ts'
 import { hostPortsOf, NodeInfo } from '../placement/node-info.ts'
@@ -70,7 +71,9 @@ export class SuccessorRoom {
   #moveAdvice(successor: Task): string {
     const { volumeFilter, volumeReference } = this.#volumes
     const volume = volumeFilter(this.#view, successor, [])?.needed.find(({ storage }) => storage === 'plain')
-    return volume ? `; \`swarmctl volume move ${volumeReference(this.#view, volume)} NODE\` moves its data` : ''
+    return volume
+      ? `; \`swarmctl volume move ${shellText([volumeReference(this.#view, volume)])} NODE\` moves its data`
+      : ''
   }
 
   /** Reserves resources for the successors that earlier passes have created and that still wait for a node. */

@@ -11,6 +11,7 @@ import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { listedReference } from '../../../api/volumes/references.ts'
 import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { parseTime, sleep } from '../../../lib/time/clock.ts'
 import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
 import { localZone } from '../../../lib/time/time-zone.ts'
@@ -57,7 +58,7 @@ async function restore(context: Context, flags: Flags, [Name = '']: readonly str
   }
   if (State === 'running') stdout.write('That restore is under way already.\n')
   if (flags.on('dry-run') || flags.on('detach')) return
-  const restored = await follow(context, Volumes, `${PROGRAM} backup restore --stop ${To || Name}`)
+  const restored = await follow(context, Volumes, `${PROGRAM} backup restore --stop ${shellText([To || Name])}`)
   for (const volume of restored) {
     const late = volume.Starting ? ` Its tasks have not started yet: see \`${PROGRAM} status\`.` : ''
     stdout.write(context.pasteable(`${volume.Name} is restored on node ${volume.Node}.${keptText(volume)}${late}\n`))
@@ -109,7 +110,7 @@ function keptText(volume: VolumeJson): string {
   const { Name, Restored } = volume
   const { KeptAs, Replaced, ReplacedSnapshot } = Restored ?? {}
   if (ReplacedSnapshot)
-    return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${listedReference(volume)} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
+    return ` The disk had no room for its former data, so that is in the repository: \`${PROGRAM} backup restore ${shellText([listedReference(volume)])} --at ${ReplacedSnapshot.slice(0, 8)}\` goes back to it.`
   if (Replaced && isFolder(Name))
     return ` Its former contents are kept in ${Replaced.Name}: to go back, scale its services to 0, and exchange the two.`
   if (!KeptAs && Replaced && !isKeptOnItsNode(volume))

@@ -11,6 +11,7 @@ import { plainTar, sparseTar } from '../../../lib/encoding/plain-tar.ts'
 import { errorCode, errorMessage } from '../../../lib/errors.ts'
 import { appendWithHoles } from '../../../lib/files/append-with-holes.ts'
 import { syncFolder, syncOutput } from '../../../lib/files/durable-file.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { featureLevel } from '../../docker/feature-level.ts'
@@ -150,7 +151,7 @@ export function unusedNote(reference: string, sameName: readonly Place[]): strin
   if (!used || restored?.Slots.length !== 0) return ''
   if (others.length > 0)
     return `no replica uses ${reference}, because each has its own volume: restore to the one that \`${PROGRAM} volume ls\` shows for the replica\n`
-  return `${used.Slots[0]} stays on ${used.Node}/${used.Name}: \`${PROGRAM} volume use ${reference}\` gives it the restored data\n`
+  return `${used.Slots[0]} stays on ${used.Node}/${used.Name}: \`${PROGRAM} volume use ${shellText([reference])}\` gives it the restored data\n`
 }
 
 async function feed(path: string, stdin: Readable, body: PassThrough): Promise<void> {

@@ -4,6 +4,7 @@ import type { Volume } from '../../../api/objects.ts'
 import type { Inventory } from '../../../api/volumes/commands.ts'
 import type { VolumeCheckJson } from '../../../api/volumes/json.ts'
 import { COPY_MAX_PAUSE_LABEL } from '../../../api/volumes/labels.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { volumeProblems } from '../../volumes/advice/problems.ts'
 import { nodeName, volumeReference } from '../../volumes/records/volume-texts.ts'
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/records/volume-users.ts'
@@ -42,7 +43,7 @@ export async function checkVolumes(context: MaintenanceContext): Promise<VolumeC
     ),
     ...volumes.filter(isAlone).map((volume) => {
       const reference = volumeReference(view, volume)
-      return `volume ${reference} may have writes that no other volume has: \`swarmctl volume use ${reference}\` switches to it, \`swarmctl volume rm --force ${reference}\` deletes it`
+      return `volume ${reference} may have writes that no other volume has: \`swarmctl volume use ${shellText([reference])}\` switches to it, \`swarmctl volume rm --force ${shellText([reference])}\` deletes it`
     }),
     ...context.links.detours().map(({ nodeIds, reason }) => {
       const names = nodeIds.map((id) => nodeName(view, id)).sort()

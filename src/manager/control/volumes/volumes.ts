@@ -6,6 +6,7 @@ import { MAX_COPIES } from '../../../api/settings/volumes.ts'
 import type { TransferJson, VolumeJson } from '../../../api/volumes/json.ts'
 import type { VolumeRestored } from '../../../api/volumes/restore.ts'
 import { CodedError } from '../../../lib/errors.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { backupOf } from '../../backups/repository.ts'
 import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts'
@@ -99,7 +100,7 @@ export function refused(action: string, [volume]: VolumeGroup, reason: string): 
 }
 
 export function beingRestored({ spec }: Volume): string {
-  return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${spec.Name}\``
+  return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${shellText([spec.Name])}\``
 }
 
 export function idleGroup(view: StoreView, id: string, action: string): VolumeGroup {

@@ -1,6 +1,7 @@
 // Texts that tell a user how to choose between several volumes of one name, with the command for each choice.
 
 import type { Volume } from '../../../api/objects.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { newestUsableCopy } from '../moves/recovery.ts'
 import { targetObstacle } from '../moves/targets.ts'
@@ -31,7 +32,8 @@ export function choiceText(view: StoreView, volumes: readonly Volume[]): string 
     return `\`${command}\` goes on with that data${isInUse ? ' (in use now)' : writtenText(volume, !isFromCopy)}${nonWritersWarning(view, volume, volumes)}${caveat}`
   })
   const sides = volumes.slice(0, MAX_CHOICES)
-  const removal = (volume: Volume): string => `\`swarmctl volume rm --force ${volumeReference(view, volume)}\``
+  const removal = (volume: Volume): string =>
+    `\`swarmctl volume rm --force ${shellText([volumeReference(view, volume)])}\``
   if (choices.length === 0)
     return `all sides are gone from their nodes: ${RESTORE_ADVICE}; ${sides.map(removal).join(' and ')} give them up`
   const ofRemovedNodes = sides
@@ -82,7 +84,7 @@ function choiceOf(view: StoreView, volume: Volume): VolumeChoice | undefined {
   if (newest) {
     const group = recoveryGroup(view, volume)
     const copy = newestUsableCopy(view, group) ?? newest
-    const command = `swarmctl volume move --from-copy ${volumeReference(view, volume)} ${nodeReference(view, copy.nodeId)}`
+    const command = `swarmctl volume move --from-copy ${shellText([volumeReference(view, volume)])} ${nodeReference(view, copy.nodeId)}`
     const obstacle = targetObstacle(view, group, newest.nodeId, true)
     if (copy.generation === newest.generation) {
       const caveat = copy.nodeId === newest.nodeId && obstacle ? `, but that node cannot take it yet: ${obstacle}` : ''
@@ -98,6 +100,11 @@ function choiceOf(view: StoreView, volume: Volume): VolumeChoice | undefined {
     ? view.volumesKeptFrom(volume.spec.Name).findLast(({ nodeId }) => nodeId === volume.nodeId)
     : volume
   return (
-    data && { command: `swarmctl volume use ${volumeReference(view, data)}`, volume, isFromCopy: false, caveat: '' }
+    data && {
+      command: `swarmctl volume use ${shellText([volumeReference(view, data)])}`,
+      volume,
+      isFromCopy: false,
+      caveat: '',
+    }
   )
 }

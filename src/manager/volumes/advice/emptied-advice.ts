@@ -2,6 +2,7 @@
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { volumeReference } from '../records/volume-texts.ts'
@@ -12,8 +13,8 @@ export function emptiedAdvice(view: StoreView, volume: Volume): readonly string[
   const { backup, spec } = volume
   const repository = wholeView(view).get('repository', REPOSITORY_ID)
   if (!backup?.stored?.isEmptied || backup.repositoryId !== repository?.access.id || backupWay(view, volume)) return []
-  const restore = `swarmctl backup restore ${volumeReference(view, volume)} --at ID`
+  const restore = `swarmctl backup restore ${shellText([volumeReference(view, volume)])} --at ID`
   return [
-    `the last backup of ${spec.Name} is empty, but an earlier one had data: \`swarmctl backup ls ${spec.Name}\` lists the snapshots, and \`${restore}\` starts from one`,
+    `the last backup of ${spec.Name} is empty, but an earlier one had data: \`swarmctl backup ls ${shellText([spec.Name])}\` lists the snapshots, and \`${restore}\` starts from one`,
   ]
 }

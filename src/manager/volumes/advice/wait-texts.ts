@@ -2,6 +2,7 @@
 
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { HomeRefusal } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown, isReadyAndActive } from '../../tasks/slots.ts'
@@ -54,7 +55,7 @@ export function waitClauses(
   if (rivalsOf(view, volume).length > 0) return [`waiting for a choice: ${divergenceText(view, volume)}`]
   const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
   if (silent && !isUnheard(view, nodeId)) {
-    const own = `\`swarmctl volume use ${volumeReference(view, volume)}\` starts on this node's data`
+    const own = `\`swarmctl volume use ${shellText([volumeReference(view, volume)])}\` starts on this node's data`
     const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : [own]
     return [unheardText(view, silent, spec.Name), ...without]
   }
@@ -90,7 +91,7 @@ export function unplacedRemedy(view: StoreView, volume: Restoring): string {
   if (paused && !nodes.some(isReadyAndActive))
     return `; let a machine join, or run \`swarmctl node update --availability active ${nodeReference(view, paused.id)}\``
   const constraints = constraintAdvice(view, volume).map((advice) => `; ${advice}`)
-  const stop = `stop the restore with \`swarmctl backup restore --stop ${volumeReference(view, volume)}\``
+  const stop = `stop the restore with \`swarmctl backup restore --stop ${shellText([volumeReference(view, volume)])}\``
   const all = [volume, ...lostPartners(view, volume).filter(isUnplaced)] as const
   const [{ command }, places] = [emptyWay(view, all), otherPlacesText(view, all)]
   return `${constraints.join('')}; let a suitable machine join, ${stop}${places && ` (${places})`}, or end the wait without the data: \`${command}\``
@@ -125,7 +126,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
     const isStuck = node.spec.Availability === 'drain' && !hasTarget(view, groupOf(view, volume))
     const move = isStuck
       ? 'no other node can take the volume with its tasks'
-      : `\`swarmctl volume move ${reference} NODE\` moves the volume`
+      : `\`swarmctl volume move ${shellText([reference])} NODE\` moves the volume`
     // The volumes of a replica stay with its folder.
     const folder = [volume, ...groupOf(view, volume)].find(({ spec }) => isFolder(spec.Name))
     const activate = activationCommand(view, volume)
@@ -133,7 +134,7 @@ export function remediesFor(view: StoreView, volume: Volume, nowMs: number): rea
       ...(activate ? [`\`${activate}\` lets the task start on its data`] : []),
       ...(toMove
         ? [
-            `\`swarmctl volume move ${volumeReference(view, toMove)} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
+            `\`swarmctl volume move ${shellText([volumeReference(view, toMove)])} ${nodeReference(view, node.id)}\` brings the slot's volumes together`,
           ]
         : []),
       ...(folder ? folderWays(view, folder) : [...(volume.storage === 'plain' ? [move] : []), WITHOUT_VOLUME]),

@@ -4,6 +4,7 @@ import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -103,7 +104,7 @@ export function waysBack(view: StoreView, volumes: VolumeGroup): readonly WayBac
 /** The newest snapshot with the volume's data in the cluster's repository. The volume need not be lost. */
 export function backupWay(view: StoreView, volume: Volume): BackupWay | undefined {
   const way = (at: string, snapshotId = '', isOfStoppedRestore = false): BackupWay => {
-    const command = `swarmctl backup restore ${volumeReference(view, volume)}${snapshotId && ` --at ${snapshotId.slice(0, 8)}`}`
+    const command = `swarmctl backup restore ${shellText([volumeReference(view, volume)])}${snapshotId && ` --at ${snapshotId.slice(0, 8)}`}`
     return { kind: 'backup', volume, at, command, isOfStoppedRestore }
   }
   const { stoppedRestore, restored, stamp } = volume
@@ -123,7 +124,7 @@ export function backupWay(view: StoreView, volume: Volume): BackupWay | undefine
 
 export function emptyWay(view: StoreView, volumes: VolumeGroup): EmptyWay {
   const references = volumes.map((volume) => volumeReference(view, volume)).sort()
-  return { kind: 'empty', at: '', command: `swarmctl volume rm --force ${references.join(' ')}` }
+  return { kind: 'empty', at: '', command: `swarmctl volume rm --force ${shellText(references)}` }
 }
 
 /** Places with the same time keep their order. */
@@ -154,7 +155,7 @@ function copiesOf(view: StoreView, volume: Volume, group: VolumeGroup, isAlone: 
       kind: 'copy',
       nodeId: copy.nodeId,
       at: copy.takenAt,
-      command: `swarmctl volume move --from-copy ${volumeReference(view, volume)} ${nodeReference(view, copy.nodeId)}`,
+      command: `swarmctl volume move --from-copy ${shellText([volumeReference(view, volume)])} ${nodeReference(view, copy.nodeId)}`,
       ...(isTied ? { before: '', obstacle: tie } : needsOf(view, group, copy)),
       isAlone,
     }))
@@ -191,7 +192,9 @@ function volumeWay(view: StoreView, other: Volume, wanted: Volume, all: readonly
     wanted,
     at: isOtherData ? '' : (lineageOf(other)?.writtenAt ?? ''),
     command:
-      isAway || isBesideReplica(view, other, wanted) ? '' : `swarmctl volume use ${volumeReference(view, other)}`,
+      isAway || isBesideReplica(view, other, wanted)
+        ? ''
+        : `swarmctl volume use ${shellText([volumeReference(view, other)])}`,
     before: bare ? emptyWay(view, [bare, ...more]).command : '',
     isAway,
   }

@@ -5,6 +5,7 @@ import type { Volume } from '../../../api/objects.ts'
 import { TIMES } from '../../../api/times.ts'
 import { COPY_MAX_AGE_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import { ageMs, endOfWatch, isFromTheFuture } from '../../loop/waits.ts'
@@ -67,7 +68,9 @@ export function takeoverOf(
   if (!copy || target?.status.state !== 'ready') return never('no node with a copy can run the service')
   const kept = group.flatMap((volume) => keptAfter(view, volume, copy))[0]
   if (kept)
-    return never(`\`swarmctl volume use ${volumeReference(view, kept)}\` starts on newer data than the copy has`)
+    return never(
+      `\`swarmctl volume use ${shellText([volumeReference(view, kept)])}\` starts on newer data than the copy has`,
+    )
   const holder = isRemoved ? undefined : view.get('node', nodeId)
   const lostMs = holder ? parseTime(holder.downSince || holder.meta.updatedAt) : context.nowMs
   if (ageAtLossMs(copy, lostMs, context.nowMs) > maxAgeMs)

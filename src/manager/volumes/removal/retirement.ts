@@ -4,6 +4,7 @@ import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { VolumeCopy, VolumeMove } from '../../../api/volumes/record.ts'
 import type { BlockerJson } from '../../../api/volumes/retirement.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown } from '../../tasks/slots.ts'
@@ -97,7 +98,9 @@ function asUnheard(view: StoreView, node: Node): readonly BlockerJson[] {
 function asRestorer(view: StoreView, group: VolumeGroup, node: Node): Finding | undefined {
   const volume = group.filter(isRestoring).find(({ restore }) => restore.toNodeId === node.id)
   if (!volume) return undefined
-  const Advice = [`Wait for the restore, or end it with \`swarmctl backup restore --stop ${volume.spec.Name}\``]
+  const Advice = [
+    `Wait for the restore, or end it with \`swarmctl backup restore --stop ${shellText([volume.spec.Name])}\``,
+  ]
   const Loss = volume.nodeId === node.id ? lossOf(view, group, node.id) : 'the restore begins again on another node'
   return { Passes: false, State: `it is being restored: ${restoreText(view, volume)}`, Loss, Advice }
 }
@@ -159,7 +162,7 @@ function stuck(view: StoreView, group: VolumeGroup, obstacle: string, Loss: stri
     ? "Carry the data over by hand; the service's label io.swarmctl.volumes=anywhere then lets its tasks start elsewhere"
     : obstacle
       ? '`swarmctl volume check` shows the problems of nodes and volumes'
-      : `\`swarmctl volume move ${volumeReference(view, first)} NODE\` says why a node cannot take it`
+      : `\`swarmctl volume move ${shellText([volumeReference(view, first)])} NODE\` says why a node cannot take it`
   const places = otherPlacesText(view, group)
   return {
     Passes: false,
@@ -180,7 +183,7 @@ function asTarget(view: StoreView, group: VolumeGroup, node: Node): Finding | un
   if (isFromCopy(move)) return recovering(view, group, move, lossOf(view, group, node.id))
   // A move to a node that is down is abandoned, and a volume that arrives on a drained node moves on. So this blocker ends by itself.
   if (isDown(node) || node.spec.Availability === 'drain') return { Passes: true, State: moveText(view, move) }
-  const Advice = [`\`swarmctl volume move --stop ${volumeReference(view, first)}\` ends the move`]
+  const Advice = [`\`swarmctl volume move --stop ${shellText([volumeReference(view, first)])}\` ends the move`]
   return { Passes: false, State: moveText(view, move), Loss: 'the move fails', Advice }
 }
 

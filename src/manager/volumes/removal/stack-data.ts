@@ -5,21 +5,22 @@ import type { Volume } from '../../../api/objects.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import type { VolumeSlot } from '../../../api/volumes/record.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { nodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
 
 /** Why the stack's volume stays, as text for users; empty if it can be deleted. */
 export function removalObstacle(view: StoreView, stack: string, nodeId: string, name: string): string {
-  const force = `\`swarmctl volume rm --force ${nodeReference(view, nodeId)}/${name}\``
+  const force = `\`swarmctl volume rm --force ${shellText([`${nodeReference(view, nodeId)}/${name}`])}\``
   const user = outsideUser(view, stack, nodeId, name)
   if (user)
     return `it has data of the service ${user}, which is not of this stack: keep it while that service needs it; ${force} deletes it`
   if (view.volumeAt(nodeId, name)?.restore)
-    return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${name}\``
+    return `it is being restored: wait, or end that with \`swarmctl backup restore --stop ${shellText([name])}\``
   const moving = view.volumesNamed(name).find((one) => one.move && [one.nodeId, one.move.toNodeId].includes(nodeId))
   if (moving)
-    return `it is being moved: wait, or end that with \`swarmctl volume move --stop ${volumeReference(view, moving)}\``
+    return `it is being moved: wait, or end that with \`swarmctl volume move --stop ${shellText([volumeReference(view, moving)])}\``
   if (isDown(view.get('node', nodeId)))
     return `its node is down: repeat this when the node is back; ${force} gives the volume up, and leaves its data there`
   // Without the volume's record, outdated data on a node that is down would count as the newest data when that node returns.

@@ -2,6 +2,7 @@
 // its id. Pure.
 
 import type { Volume } from '../../../api/objects.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { volumeReference } from '../records/volume-texts.ts'
@@ -19,6 +20,6 @@ export function stoppedRestoreAdvice(view: StoreView, volume: Volume): readonly 
   const id = newestReplacedId(volume)
   if (!id) return []
   return [
-    `\`swarmctl backup restore ${volumeReference(view, volume)} --at ${id.slice(0, 8)}\` brings back the newest data, which the stopped restore has saved`,
+    `\`swarmctl backup restore ${shellText([volumeReference(view, volume)])} --at ${id.slice(0, 8)}\` brings back the newest data, which the stopped restore has saved`,
   ]
 }

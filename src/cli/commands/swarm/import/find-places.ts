@@ -5,6 +5,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../../api/responses/
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { listedReference } from '../../../../api/volumes/references.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
+import { shellText } from '../../../../lib/text/shell-text.ts'
 import { parseTime } from '../../../../lib/time/clock.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
@@ -145,7 +146,7 @@ function requireSettled(records: readonly VolumeJson[]): void {
   if (!moving) return
   const reference = listedReference(moving)
   throw new CliError(
-    `the volume ${reference} is moving to node ${moving.Move?.Node}, so the file would name the wrong place. Wait until "${PROGRAM} volume ls" shows it there, or end the move with "${PROGRAM} volume move --stop ${reference}"`,
+    `the volume ${reference} is moving to node ${moving.Move?.Node}, so the file would name the wrong place. Wait until "${PROGRAM} volume ls" shows it there, or end the move with "${PROGRAM} volume move --stop ${shellText([reference])}"`,
   )
 }
 
