@@ -11,6 +11,8 @@ import { isStoredMount } from './stored-folders.ts'
 export interface DataFolder extends BindSource {
   /** `always`: a label says `stay`, or has the folder backed up. `never`: a label says `anywhere`. */
   readonly ties: 'always' | 'with-contents' | 'never'
+  /** Logs never tie their replica, but it prefers their node. */
+  readonly isLog?: true
 }
 
 /**
@@ -18,6 +20,11 @@ export interface DataFolder extends BindSource {
  * logs, unless a label ties them.
  */
 export function dataFolders(slot: SlotSpec, clusterLabels?: Labels): readonly DataFolder[] {
+  return writtenFolders(slot, clusterLabels).filter(({ isLog }) => !isLog)
+}
+
+/** As `dataFolders`, but with the logs for which no label is set. */
+export function writtenFolders(slot: SlotSpec, clusterLabels?: Labels): readonly DataFolder[] {
   const found = new Map<string, DataFolder>()
   for (const mount of slot.spec.ContainerSpec?.Mounts ?? []) {
     // A placement asks this many times, and `bindSources` expands the templates of plain volumes too.
@@ -30,6 +37,8 @@ export function dataFolders(slot: SlotSpec, clusterLabels?: Labels): readonly Da
       found.set(source.path, { ...source, ties: 'always' })
     else if (!isLogMount(mount))
       found.set(source.path, { ...source, ties: stays === false ? 'never' : 'with-contents' })
+    else if (stays === undefined && !found.has(source.path))
+      found.set(source.path, { ...source, ties: 'never', isLog: true })
   }
   return [...found.values()]
 }

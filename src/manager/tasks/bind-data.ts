@@ -77,6 +77,14 @@ export function lacksContents(node: Node, path: string): boolean {
   return node.description.BindSources?.[path] === 'missing' || folderMark(node, path) === EMPTY_FOLDER
 }
 
+/** As `isSharedPath`, but also for a path that does not answer, if other nodes have a share there and this one has never had local files. */
+export function isOnShare(view: StoreView, node: Node | undefined, path: string): boolean {
+  if (node?.description.BindSources?.[path] !== 'unknown') return isSharedPath(node, path)
+  const { hadContents, hasDatabase } = view.volumeAt(node.id, path) ?? {}
+  if (hadContents || hasDatabase) return false
+  return view.list('node').some(({ description }) => description.BindSources?.[path] === 'network')
+}
+
 /** Whether the node reports something else at the path than files on a disk of its own. */
 export function isSharedPath(node: Node | undefined, path: string): boolean {
   const state = node?.description.BindSources?.[path]

@@ -43,6 +43,11 @@ export function nodeSuitsTask(node: Node, task: PlacedTask): boolean {
   return nodeMeets(node, taskConstraints(task))
 }
 
+/** Whether a node that has met the constraint may fail it later. */
+export function dependsOnNodeState({ key }: StoredConstraint): boolean {
+  return /^(node\.role$|node\.ip$|(node|engine)\.labels\.)/i.test(key)
+}
+
 export function serviceConstraints(spec: ServiceSpec | undefined): readonly StoredConstraint[] {
   return constraintsOf(spec?.TaskTemplate, spec?.Labels)
 }

@@ -4,15 +4,15 @@
 import { databaseLabel } from '../../api/database/role.ts'
 import { hasFeature, LEVELS } from '../../api/feature-levels.ts'
 import { EMPTY_FOLDER, overlaps } from '../../api/mounts/bind-sources.ts'
-import { type DataFolder, dataFolders } from '../../api/mounts/data-folders.ts'
+import { type DataFolder, dataFolders, writtenFolders } from '../../api/mounts/data-folders.ts'
 import { dataMounts, type SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { folderMark, hasSameFolder, isSharedPath } from './bind-data.ts'
-import { nodeMeets, nodeSuitsTask, taskConstraints } from './constraint.ts'
+import { folderMark, hasSameFolder, isOnShare } from './bind-data.ts'
+import { dependsOnNodeState, nodeMeets, nodeSuitsTask, taskConstraints } from './constraint.ts'
 import { slotOf } from './mount-settings.ts'
 import { serviceRole } from './service-role.ts'
 import { replicas, serviceKind } from './service-settings.ts'
@@ -44,10 +44,20 @@ export function folderClaims(view: StoreView, slot: Replica): readonly FolderCla
     // A one-off command never goes on without the data, because it would succeed without doing its work.
     const left = slot.oneOff ? claimsIn(view.volumesLeftBy(slot.serviceName), 'leftBy', isOwn) : []
     if (left.length > 0) return left
-    return claimsIn(view.volumesNamed(folder.path), 'slots', (name) => !view.byName('service', name)).sort((a, b) =>
-      compareText(b.record.usedAt, a.record.usedAt),
-    )
+    return claimsIn(view.volumesNamed(folder.path), 'slots', (name) => !view.byName('service', name))
+      .filter((one) => mayInherit(view, slot, one))
+      .sort((a, b) => compareText(b.record.usedAt, a.record.usedAt))
   })
+}
+
+/** A slot that has data takes no folder of another stack on another node, because it could then run on neither. */
+function mayInherit(view: StoreView, slot: Replica, { record, claim }: FolderClaim): boolean {
+  if (claim.stack && claim.stack === slot.serviceLabels[STACK_LABEL]) return true
+  const isData = ({ spec: { Name } }: Volume): boolean =>
+    dataMounts(slot).some(({ name, isBind }) => !isBind && name === Name) ||
+    dataFolders(slot).some(({ path }) => overlaps(path, Name))
+  const own = view.volumesOfSlot(slot.serviceName, slot.slot).filter((one) => one.storage !== 'shared' && isData(one))
+  return own.length === 0 || own.some(({ nodeId }) => nodeId === record.nodeId)
 }
 
 /** The slot's folders that no label always ties, by the labels that its service has now. Only replicas have slots that outlast tasks. */
@@ -56,7 +66,7 @@ export function claimedFolders(view: StoreView, slot: Replica): readonly DataFol
   const service = view.byName('service', slot.serviceName)
   if (service ? serviceKind(service.spec) !== 'replicated' || service.schedule : slot.slot === 0) return []
   const serviceLabels = service ? (service.spec.Labels ?? {}) : slot.serviceLabels
-  return dataFolders({ ...slot, serviceLabels }, view.cluster()?.spec.Labels).filter(({ ties }) => ties !== 'always')
+  return writtenFolders({ ...slot, serviceLabels }, view.cluster()?.spec.Labels).filter(({ ties }) => ties !== 'always')
 }
 
 /** The folders that keep the slot's next task from some nodes. `hasFolder` tells from which. */
@@ -103,7 +113,7 @@ export function isGivenUp(view: StoreView, slot: Replica, { folder, record, clai
   if (folder.ties === 'never' || record.retiredNode) return true
   const home = view.get('node', record.nodeId)
   const mayRuleOut = !slot.oneOff && (hasFeature(view.cluster(), 'folderData') || !isOfDatabase(view, slot, record))
-  if (mayRuleOut && isRuledOut(slot, claim, home)) return true
+  if (mayRuleOut && isRuledOut(view, slot, claim, home)) return true
   if (claim.serviceId === '' || view.get('service', claim.serviceId) || !home || isDown(home)) return false
   // The claim is a removed service's.
   if (home.description.BindSources?.[record.spec.Name] === 'missing' && knowsDisk(view, record)) return true
@@ -155,7 +165,7 @@ function holds(view: StoreView, slot: Replica, one: FolderClaim): boolean {
   const { record } = one
   if (isReplacing(record)) return true
   const home = view.get('node', record.nodeId)
-  if (isSharedPath(home, record.spec.Name) || isGivenUp(view, slot, one)) return false
+  if (isOnShare(view, home, record.spec.Name) || isGivenUp(view, slot, one)) return false
   return slot.oneOff !== undefined || !mayLeave(view, slot, record) || mayReturn(view, slot, home)
 }
 
@@ -178,9 +188,20 @@ function firstOfEach(claims: readonly FolderClaim[]): readonly FolderClaim[] {
   )
 }
 
+/**
+ * The constraints that the folder's node has met. A claim from 0.9.0 does not have them, so the present ones count. After a removal they
+ * may be new, but that is certain only for those that no change of the node can break.
+ */
+export function metConstraints(view: StoreView, slot: SlotSpec, claim: VolumeSlot): readonly string[] {
+  if (claim.constraints) return claim.constraints
+  const isOfRemoved = claim.serviceId !== '' && !view.get('service', claim.serviceId)
+  return taskConstraints(slot).flatMap((one) => (isOfRemoved && !dependsOnNodeState(one) ? [] : one.text))
+}
+
 /** Of a removed node, nothing is known but that a constraint which names a node means another one. */
-function isRuledOut(slot: SlotSpec, { constraints }: VolumeSlot, home: Node | undefined): boolean {
-  const added = constraints ? taskConstraints(slot).filter(({ text }) => !constraints.includes(text)) : []
+function isRuledOut(view: StoreView, slot: SlotSpec, claim: VolumeSlot, home: Node | undefined): boolean {
+  const met = metConstraints(view, slot, claim)
+  const added = taskConstraints(slot).filter(({ text }) => !met.includes(text))
   if (home) return !nodeMeets(home, added)
   return added.some(
     ({ key, operator }) => operator === '==' && ['node.id', 'node.hostname'].includes(key.toLowerCase()),

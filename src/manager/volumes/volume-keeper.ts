@@ -144,6 +144,9 @@ export class VolumeKeeper implements Controller {
       // The move or restore of a folder also waits for the tasks that bind it under another path.
       if (!next || hasEnded(object))
         yield* idsOf(view.movingVolumes().filter(({ move, spec }) => move && usesFolder(object, spec.Name)))
+      // It may now be the turn of a replica that borrows a folder to return (claims/misplaced-tasks.ts).
+      if (hasSettled && view.tasksOfService(object.serviceId).some((task) => isLive(task) && task.volumeNotice))
+        yield* idsOf(view.volumesOfService(object.serviceName))
       for (const { name, writes } of dataMounts(object)) {
         const namesakes = view.volumesNamed(name)
         if (!next || hasEnded(object)) yield* idsOf(namesakes).filter((id) => this.#watched.has(id))

@@ -8,11 +8,13 @@ import { EMPTY_FOLDER } from '../../../api/mounts/bind-sources.ts'
 import type { DataFolder } from '../../../api/mounts/data-folders.ts'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Service, Task, Volume } from '../../../api/objects.ts'
+import type { VolumeSlot } from '../../../api/volumes/record.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'
 import { ageMs, endOfWait } from '../../loop/waits.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'
-import { hasSameFolder, isSharedPath, lastStarted, writtenPaths } from '../../tasks/bind-data.ts'
+import { hasSameFolder, isOnShare, isSharedPath, lastStarted, writtenPaths } from '../../tasks/bind-data.ts'
 import { nodeMeets, nodeSuitsTask, serviceConstraints } from '../../tasks/constraint.ts'
 import { backedUpFolders } from '../../tasks/default-folders.ts'
 import {
@@ -21,9 +23,11 @@ import {
   type FolderClaim,
   folderClaims,
   folderTies,
+  isOfDatabase,
   isReplacing,
   markOf,
   mayLeave,
+  metConstraints,
 } from '../../tasks/folder-ties.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { isRefused } from '../../tasks/refused-node.ts'
@@ -69,6 +73,7 @@ export class BindKeeper implements Controller {
       return { transactions: edits.transactions() }
     }
     const requeueAtMs = review(view, edits, service, context.nowMs)
+    if (hasFeature(view.cluster(), 'folderData')) reclaim(view, edits, service)
     for (const slot of new Set(tasks.map((task) => task.slot))) {
       const task = lastStarted(view, serviceId, slot)
       // A task may end before the keeper sees it run. Later, it must not bring back a claim that the operator has given up.
@@ -94,11 +99,15 @@ function review(view: StoreView, edits: FolderEdits, service: Service, nowMs: nu
     if (digest !== undefined && digest !== EMPTY_FOLDER) edits.change(record, { hadContents: true })
     for (const claim of record.slots.filter((one) => one.service === name)) {
       const slot = slotOf(service, claim.slot)
-      if (!claim.constraints || (node && nodeMeets(node, constraints)))
-        edits.put(record, { ...claim, constraints: constraints.map(({ text }) => text) })
-      if (isReplacing(record) || !folderClaims(view, slot).some((one) => one.record === record)) continue
-      if (isSharedPath(node, path)) edits.forget(record, claim)
-      else if (node && isDown(node) && !isRefused(node) && mayLeave(view, slot, record)) {
+      // Below level 18 no constraint releases a database, and the rise of the level must not do so afterwards.
+      const isHeld = !hasFeature(view.cluster(), 'folderData') && isOfDatabase(view, slot, record)
+      const isMet = isHeld || (node && nodeMeets(node, constraints))
+      const met = isMet ? constraints.map(({ text }) => text) : metConstraints(view, slot, claim)
+      edits.put(record, { ...claim, constraints: met })
+      const { folder } = folderClaims(view, slot).find((one) => one.record === record) ?? {}
+      if (isReplacing(record) || !folder) continue
+      if (isOnShare(view, node, path)) edits.forget(record, claim)
+      else if (!folder.isLog && node && isDown(node) && !isRefused(node) && mayLeave(view, slot, record)) {
         const dueMs = endOfWait(parseTime(node.downSince), REBOOT_MS, nowMs)
         if (dueMs <= nowMs) edits.leave(record, claim)
         else againAtMs = Math.min(againAtMs, dueMs)
@@ -106,6 +115,33 @@ function review(view: StoreView, edits: FolderEdits, service: Service, nowMs: nu
     }
   }
   return againAtMs
+}
+
+/** Gives a slot the folder back that it has lost to `REBOOT_MS`, unless it may have run elsewhere since. */
+function reclaim(view: StoreView, edits: FolderEdits, service: Service): void {
+  const name = service.spec.Name ?? ''
+  const left = view
+    .volumesLeftBy(name)
+    .flatMap((record) => (record.leftBy ?? []).flatMap((claim) => (claim.service === name ? { record, claim } : [])))
+    .sort((a, b) => compareText(b.claim.since ?? '', a.claim.since ?? ''))
+  for (const { record, claim } of left) {
+    const last = left.find((one) => one.claim.slot === claim.slot)
+    if (last?.record.nodeId === record.nodeId && isStillOwn(view, service, record, claim)) edits.regain(record, claim)
+  }
+}
+
+function isStillOwn(view: StoreView, service: Service, { nodeId, spec }: Volume, claim: VolumeSlot): boolean {
+  const [home, slot] = [view.get('node', nodeId), slotOf(service, claim.slot)]
+  return (
+    claim.contents === undefined &&
+    home !== undefined &&
+    nodeSuitsTask(home, slot) &&
+    claimedFolders(view, slot).some(({ path, ties }) => path === spec.Name && ties !== 'never') &&
+    folderClaims(view, slot).every((one) => one.folder.isLog || one.claim.service !== claim.service) &&
+    view.tasksOfSlot(service.id, claim.slot).every((task) => task.nodeId === '' || task.nodeId === nodeId) &&
+    // A task on a share leaves no claim.
+    !view.list('node').some((node) => isSharedPath(node, spec.Name))
+  )
 }
 
 /** Moves the slot's claims to the node on which its task has started. */
@@ -129,7 +165,7 @@ function follow(view: StoreView, edits: FolderEdits, service: Service, task: Tas
         if (!mayRollBack(view, service, task, one.record)) leave(view, edits, one, node)
       } else if (isOutdated(view, task, folders, one.record)) edits.forget(one.record, one.claim)
     }
-    if (!isSharedPath(node, folder.path)) edits.claim(task, folder.path, hasFeature(view.cluster(), 'folderData'))
+    if (!isOnShare(view, node, folder.path)) edits.claim(task, folder.path, hasFeature(view.cluster(), 'folderData'))
   }
 }
 
@@ -185,9 +221,10 @@ function claimForReplica(view: StoreView, edits: FolderEdits, task: Task): void 
   const node = view.get('node', task.nodeId)
   const hasContainer = ['ready', 'starting', 'running', 'complete', 'failed'].includes(task.status.state)
   if (!hasContainer || !node || !isReadyAndActive(node)) return
-  if (folderClaims(view, replica).some(({ claim }) => claim.service === replica.serviceName)) return
-  for (const { path } of claimedFolders(view, replica))
-    if (!isSharedPath(node, path) && !task.oneOff?.addedSources?.includes(path)) edits.claim(replica, path)
+  if (folderClaims(view, replica).some(({ folder, claim }) => !folder.isLog && claim.service === replica.serviceName))
+    return
+  for (const { path, isLog } of claimedFolders(view, replica))
+    if (!isLog && !isOnShare(view, node, path) && !task.oneOff?.addedSources?.includes(path)) edits.claim(replica, path)
 }
 
 function isCurrent(task: Task): boolean {

@@ -71,6 +71,12 @@ export class FolderEdits {
     this.forget(record, claim)
   }
 
+  /** Undoes `leave`. */
+  regain(record: Volume, claim: VolumeSlot): void {
+    this.change(record, { leftBy: without(this.#current(record).leftBy ?? [], claim) })
+    this.put(record, claim)
+  }
+
   forget(record: Volume, slot: Slot): void {
     this.change(record, { slots: without(this.#current(record).slots, slot) })
   }

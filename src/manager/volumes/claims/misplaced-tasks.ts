@@ -1,11 +1,13 @@
 // Finds tasks that run on the wrong data: a writer whose claim has moved to another node, a replica that uses the volume of another replica
-// that has left, and a reader that started before its writer.
+// that has left, a replica that borrows a folder although its own is back, and a reader that started before its writer.
 
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import type { StoreView } from '../../store/types.ts'
+import { borrowedFolders } from '../../tasks/folder-ties.ts'
 import { isLive, isStarting, mayRun } from '../../tasks/slots.ts'
 import { isContested } from '../records/lines.ts'
 import { hasLastingSlot, stays, usersOf } from '../records/volume-users.ts'
@@ -15,7 +17,7 @@ import { lendersTo, slotData } from './slot-data.ts'
 export function misplacedTask(view: StoreView, volume: Volume): Task | undefined {
   const isElsewhere = (task: Task): boolean =>
     isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId && task.leaving?.kind !== 'volume'
-  // The claim of any other folder follows a task that has started elsewhere, unless that task borrows until its next restart.
+  // The claim of any other folder follows a task that has started elsewhere, unless that task borrows.
   const users = usersOf(view, volume).filter(({ service, mount }) => stays(view, service.id, mount, volume))
   for (const { service, slot } of users) {
     for (const task of view.tasksOfSlot(service.id, slot).filter(isElsewhere)) {
@@ -24,17 +26,37 @@ export function misplacedTask(view: StoreView, volume: Volume): Task | undefined
     }
   }
   if (volume.presence === 'missing' || isContested(view, volume)) return undefined
+  const borrower = returningBorrower(view, volume, isElsewhere)
+  if (borrower) return borrower
   const sources = new Set([volume.spec.Name, ...users.map(({ mount }) => mount.source)])
   for (const service of new Set([...sources].flatMap((source) => view.servicesMounting(source)))) {
     if (!service.spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ ReadOnly }) => ReadOnly)) continue
     const tasks = view.tasksOfService(service.id)
     // One reader at a time, because the node may not have room for all.
-    const reader = tasks.some((task) => isStarting(task) || (isLive(task) && task.leaving))
+    const reader = tasks.some(isChanging)
       ? undefined
       : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume))
     if (reader) return reader
   }
   return undefined
+}
+
+/** A replica whose own folder can take it again. One of a service at a time, so that the others go on serving. */
+function returningBorrower(view: StoreView, folder: Volume, isElsewhere: (task: Task) => boolean): Task | undefined {
+  const home = view.get('node', folder.nodeId)
+  if (!home || !isFolder(folder.spec.Name) || home.description.MissingDisks?.includes(folder.spec.Name))
+    return undefined
+  const mayReturn = (task: Task): boolean =>
+    borrowedFolders(view, task, task.nodeId).includes(folder) &&
+    !view.tasksOfService(task.serviceId).some((other) => other.nodeId !== '' && isChanging(other)) &&
+    passes(filtersOfSlot(view, task), nodeInfoOf(home, view))
+  return usersOf(view, folder)
+    .flatMap(({ service, slot }) => view.tasksOfSlot(service.id, slot))
+    .find((task) => isElsewhere(task) && mayReturn(task))
+}
+
+function isChanging(task: Task): boolean {
+  return isStarting(task) || (isLive(task) && task.leaving !== undefined)
 }
 
 function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {

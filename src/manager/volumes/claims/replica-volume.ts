@@ -29,13 +29,15 @@ export function replicaVolume(view: StoreView, task: Task, { name }: DataMount):
 }
 
 /**
- * The volumes with files that replicas read although no service has written them, such as one that Compose has left. A running replica
- * keeps the volume that it has.
+ * The volume that all replicas prefer to read although no service has written it, such as one that Compose has left. They do not wait for
+ * it, because it may have only the image's files. Of two with one size, neither is better.
  */
-export function unwrittenVolumes(view: StoreView, task: Task, { name }: DataMount): readonly Volume[] {
+export function unwrittenVolume(view: StoreView, task: Task, { name }: DataMount): Volume | undefined {
   const spec = view.byName('service', task.serviceName)?.spec
-  if (task.nodeId || !spec || replicas(spec) < 2 || !sharesVolume(view, task, name)) return []
-  return view
+  if (!spec || replicas(spec) < 2 || !sharesVolume(view, task, name)) return undefined
+  const [largest, next] = view
     .volumesNamed(name)
     .filter((volume) => volume.presence === 'present' && hasContents(volume) && admits(view, task, volume))
+    .sort((a, b) => b.sizeBytes - a.sizeBytes)
+  return largest?.sizeBytes === next?.sizeBytes ? undefined : largest
 }

@@ -27,7 +27,7 @@ import {
   tasksMounting,
   volumeOfSlot,
 } from '../records/volume-users.ts'
-import { replicaVolume, unwrittenVolumes } from './replica-volume.ts'
+import { replicaVolume, unwrittenVolume } from './replica-volume.ts'
 import { bySeniority, leftByOthers, leftTo } from './seniority.ts'
 
 export type SlotData =
@@ -184,12 +184,12 @@ function forReader(view: StoreView, task: Task, mount: DataMount, namesakes: rea
   // yet.
   const inUse = claimed.filter(({ presence }, at) => at === 0 || presence !== 'expected').filter(isInUse)
   const written = inUse.length > 0 ? inUse : [...claimed, ...ofJobs.sort(byLastWriter)].slice(0, 1)
-  const [first, ...rest] =
-    written.length > 0 ? written.filter((volume) => admits(view, task, volume)) : unwrittenVolumes(view, task, mount)
+  const [first, ...rest] = written.filter((volume) => admits(view, task, volume))
   if (first) return found([first, ...rest])
   if (written.length > 0) return { kind: 'none', passedOver: written[0] }
   const [largest] = namesakes.filter(({ presence }) => presence === 'present').sort(byLastWriter)
-  return { kind: 'none', preferredNodeId: task.slot <= 1 || mount.isPerSlot ? largest?.nodeId : undefined }
+  const preferred = unwrittenVolume(view, task, mount) ?? (task.slot <= 1 || mount.isPerSlot ? largest : undefined)
+  return { kind: 'none', preferredNodeId: preferred?.nodeId }
 }
 
 /**

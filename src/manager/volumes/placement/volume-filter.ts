@@ -12,11 +12,12 @@ import { NodeInfo } from '../../placement/node-info.ts'
 import { joinersFilter } from '../../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { nodeSuitsTask } from '../../tasks/constraint.ts'
 import { type FolderClaim, folderTies, hasFolder, mayLeave } from '../../tasks/folder-ties.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { sharedPlacesOf } from '../../tasks/shared-places.ts'
-import { isLive, mayRun } from '../../tasks/slots.ts'
+import { isDown, isLive, mayRun } from '../../tasks/slots.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
 import { ambiguityText, restoreWaitText, unheardText } from '../advice/wait-texts.ts'
 import { claimedBy } from '../claims/binding.ts'
@@ -220,11 +221,13 @@ function nodesFor(
   return lenders.length > 0 ? lenders : usableNodes(view, [own])
 }
 
-/** A replica borrows the folder of another only if no node with the same files can take it. */
+/** A replica borrows the folder of another only if its node is gone or closed to it, and no node with the same files can take it. */
 function nodesForFolder(view: StoreView, task: Task, tie: FolderClaim, others: readonly Filter[]): readonly string[] {
   const { record } = tie
   const same = view.list('node').filter((node) => node.id !== record.nodeId && hasFolder(view, task, tie, node))
-  const mayBorrow = !mayLeave(view, task, record) && !same.some((node) => isOpen(node, others))
+  const home = view.get('node', record.nodeId)
+  const isAway = !home || isDown(home) || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task)
+  const mayBorrow = isAway && !mayLeave(view, task, record) && !same.some((node) => isOpen(node, others))
   const own = mayBorrow ? nodesFor(view, task, folderMount(record), record, others) : usableNodes(view, [record])
   return [...own, ...same.map(({ id }) => id)]
 }
