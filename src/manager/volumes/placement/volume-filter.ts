@@ -31,6 +31,7 @@ import {
   isInTransit,
   isLost,
   isSlotOf,
+  mountedNames,
   stays,
   trackedMounts,
   volumeOfSlot,
@@ -126,11 +127,10 @@ export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter
  */
 function awaitedRestore(view: StoreView, task: Task, mounts: readonly DataMount[]): Restoring | undefined {
   const isAwaited = (volume: Restoring): boolean => {
-    const { toNodeId, isForLoss } = volume.restore
+    const { isForLoss } = volume.restore
     if ((volume.slots.length > 0 && !(isForLoss && isOfGlobalService(view, task))) || !isLost(view, volume))
       return false
-    if (!task.nodeId) return true
-    return toNodeId === task.nodeId || (toNodeId === '' && !view.volumeAt(task.nodeId, volume.spec.Name))
+    return !task.nodeId || mayComeTo(view, volume, task.nodeId)
   }
   return mounts
     .filter(({ name }) => !volumeOfSlot(view, task, name))
@@ -146,15 +146,24 @@ function restoredFolders(view: StoreView, task: Task): readonly Restoring[] {
     .filter(({ spec }) => usesFolder(task, spec.Name))
 }
 
-/** A replica that shared the folder waits for its restore. Otherwise it would create a new folder, which would replace the restored one. */
+/**
+ * A replica that shared the folder waits for its restore, and so does a global task on a node that may get it. Otherwise the task would
+ * create a new folder, which would take the place of the restored one.
+ */
 function awaitedFolder(view: StoreView, task: Task, folders: readonly Restoring[]): Restoring | undefined {
   const isTracked = (name: string): boolean => trackedMounts(view, task).some((mount) => mount.name === name)
+  const isUser = (folder: Restoring): boolean =>
+    folder.slots.some((claim) => isSlotOf(task, claim)) ||
+    (isOfGlobalService(view, task) &&
+      mountedNames(task).some(({ name, writes }) => writes && name === folder.spec.Name) &&
+      mayComeTo(view, folder, task.nodeId))
   return folders.find(
-    (folder) =>
-      !isTracked(folder.spec.Name) &&
-      (folder.move || isLost(view, folder)) &&
-      folder.slots.some((claim) => isSlotOf(task, claim)),
+    (folder) => !isTracked(folder.spec.Name) && (folder.move || isLost(view, folder)) && isUser(folder),
   )
+}
+
+function mayComeTo(view: StoreView, { restore: { toNodeId }, spec }: Restoring, nodeId: string): boolean {
+  return toNodeId === nodeId || (toNodeId === '' && !view.volumeAt(nodeId, spec.Name))
 }
 
 function closedFor(view: StoreView, name: string): readonly string[] {

@@ -2,7 +2,6 @@
 // can run, together with the other volumes that they need. Pure.
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
-import { dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { rankNodes } from '../../scheduler/rank-nodes.ts'
@@ -14,7 +13,15 @@ import { bySeniority } from '../claims/seniority.ts'
 import { movingGroup, suitsAll } from '../moves/moving-group.ts'
 import { arrivingTasks, receiverObstacle, tasksObstacle } from '../moves/targets.ts'
 import { nodeName } from '../records/volume-texts.ts'
-import { closedNodes, groupOf, isInService, isLost, tasksMounting, type VolumeGroup } from '../records/volume-users.ts'
+import {
+  closedNodes,
+  groupOf,
+  isInService,
+  isLost,
+  mountedNames,
+  tasksMounting,
+  type VolumeGroup,
+} from '../records/volume-users.ts'
 import { outerFolder, pathObstacle } from './folder-targets.ts'
 import { isRestoring, type Restoring } from './restores.ts'
 
@@ -176,6 +183,6 @@ function nameObstacle(view: StoreView, volume: Restoring, nodeId: string): strin
   if (view.get('node', volume.nodeId))
     return `the volume of a global service stays on node ${nodeName(view, volume.nodeId)}`
   const waits = (task: Task): boolean =>
-    isLive(task) && isOfGlobalService(view, task) && dataMounts(task).some(({ name }) => name === spec.Name)
+    isLive(task) && isOfGlobalService(view, task) && mountedNames(task).some(({ name }) => name === spec.Name)
   return view.tasksOfNode(nodeId).some(waits) ? '' : `no task of ${guest?.service} needs it there`
 }
