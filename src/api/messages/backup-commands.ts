@@ -6,6 +6,7 @@ import type { ImageSubject, SnapshotOrigin, StateSubject, VolumeIdentity } from 
 import type { SourceVolume } from '../volumes/commands.ts'
 import type { Lineage } from '../volumes/lineage.ts'
 import type { RequiredVolume } from '../volumes/record.ts'
+import type { Spared } from '../volumes/restore.ts'
 
 /** The folder in which a snapshot has a volume's files, and the file in which it has an image. */
 export const VOLUME_FOLDER = 'data'
@@ -101,6 +102,8 @@ export type BackupCommand =
       readonly folder?: string | undefined
       /** The snapshot has a single file, which is to become `folder`. Not for a node below level 18. */
       readonly isFile?: boolean
+      /** The node fails with FOLDER_FIXED if it has such files at `folder`. One below level 18 ignores this. */
+      readonly spares?: Spared
       /** takes what is readable; see DAMAGED_SUFFIX */
       readonly isPartial?: boolean
     } & InRepository)
@@ -174,6 +177,8 @@ export interface Download {
   readonly needsRoom: boolean
   /** for a `folder`: its path with symbolic links resolved */
   readonly path?: string | undefined
+  /** with `spares`: whether the node has files at that path */
+  readonly hasFiles?: boolean | undefined
 }
 
 export interface FailedVolume {

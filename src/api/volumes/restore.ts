@@ -3,6 +3,9 @@
 
 import { createHash } from 'node:crypto'
 
+/** The files of a node that a recovery leaves in place: those on a disk that is mounted there, or also those that may be the system's. */
+export type Spared = 'mounts' | 'system'
+
 export interface VolumeRestore {
   /** Volumes with the same id switch to their snapshots together, or not at all. */
   readonly id: string
@@ -36,10 +39,14 @@ export interface VolumeRestore {
   readonly failures?: number | undefined
   /** Set if the snapshot only stands in for lost data. The restore is cancelled if that data, which is newer, is found on a node. */
   readonly isForLoss?: boolean | undefined
+  /** Set for a folder that `backup recover` brings back. */
+  readonly spares?: Spared | undefined
+  /** with `spares`: whether the target had files at the folder's path */
+  readonly hasFiles?: boolean | undefined
 }
 
 /** The volume's last completed restore. */
-export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId'> {
+export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId' | 'hasFiles'> {
   readonly at: string
   /** the stamp of the restored data; the record has another one once that data was moved or replaced */
   readonly stamp: string

@@ -2,6 +2,7 @@
 
 import { isWithin } from '../../api/mounts/bind-sources.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
+import { isOfMachine } from '../../api/mounts/machine-folders.ts'
 import { isFolder, isStorableFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
@@ -92,7 +93,10 @@ function isUsedFolder(view: StoreView, { nodeId, spec, slots }: Volume): boolean
 export function bindReason(view: StoreView, nodeId: string, name: string): string {
   if (isForeignFolder(view.get('node', nodeId), name))
     return 'it is a bind mount of shared storage, a socket or a device'
-  return isStorableFolder(name) ? 'it is a bind mount' : 'it is a bind mount of a path that no restore could replace'
+  if (!isStorableFolder(name)) return 'it is a bind mount of a path that no restore could replace'
+  return isOfMachine(name)
+    ? `it belongs to the machine's system or has a user's keys, so only the label ${BACKUPS.binds.label} includes it`
+    : 'it is a bind mount'
 }
 
 /** The volume's labels according to each service or task that mounts it, or else its own. */

@@ -95,9 +95,9 @@ export class BackupCommands {
   download(fields: Fields<'download-volume'>, onProgress: (progress: Progress) => void): Promise<Download> {
     return this.#commands.during(this.#nodeId, { kind: 'download-volume', ...fields }, this.#signal, async (open) => {
       const { result } = await open.expect('done', onProgress)
-      const { needsRoom, path } = (result ?? {}) as Partial<Download>
+      const { needsRoom, path, hasFiles } = (result ?? {}) as Partial<Download>
       const hasPath = fields.folder !== undefined && typeof path === 'string' && FOLDER_PATH.test(path)
-      return { needsRoom: fields.mayReplace !== undefined && needsRoom === true, ...(hasPath && { path }) }
+      return { needsRoom: fields.mayReplace !== undefined && needsRoom === true, ...(hasPath && { path }), ...(fields.spares && hasFiles === true && { hasFiles }) }
     })
   }
 

@@ -6,10 +6,12 @@ import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { EMPTIED_SUFFIX } from '../../api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import type { VolumeRecovery } from '../../api/volumes/record.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
+import { slotsUsing } from '../tasks/default-folders.ts'
 import { newerWayWords, passedOverWay } from '../volumes/advice/newer-way.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/advice/problems.ts'
 import { recoveredOver } from '../volumes/records/leftovers.ts'
@@ -44,7 +46,7 @@ export function problemsOfVolumes(view: StoreView, nowMs: number): readonly Prob
     // A recovery from a copy is listed under its own key, so that another problem of the volume cannot hide that writes were lost.
     return [
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
-      ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs)),
+      ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs) ?? leftoverFolder(view, volume, nowMs)),
     ]
   })
 }
@@ -190,6 +192,27 @@ function leftover(view: StoreView, volume: Volume, nowMs: number): Finding | und
     Advice: 'Check whether you need it: `swarmctl volume use` chooses it instead of the backup.',
     Command: command('volume', 'inspect', reference),
     Since: meta.createdAt,
+  }
+}
+
+function leftoverFolder(view: StoreView, volume: Volume, nowMs: number): Finding | undefined {
+  const { spec, restored } = volume
+  if (!restored?.hasFiles || !restored.keptOn || !isRecent(restored.at, nowMs)) return undefined
+  const { keptAs, keptOn, at } = restored
+  // The kept files lie beside the target of a symbolic link.
+  const path = keptAs.slice(0, keptAs.lastIndexOf('.replaced-'))
+  const move = (from: string, to: string): string => shellText(['mv', '-T', from, to])
+  const exchange = `${move(path, `${keptAs}.backup`)} && ${move(keptAs, path)}`
+  const services = new Set(slotsUsing(view, volume).map(({ service }) => service.spec.Name ?? ''))
+  const restarts = [...services].map((name) => `, then \`${command('service', 'update', '--force', name)}\``)
+  return {
+    Kind: 'volume',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, keptOn)} had files at ${spec.Name} from before the recovery`,
+    Cause: `the backup takes their place, and they are kept as ${keptAs}; they may be newer than the backup`,
+    Advice: `To use them instead of the backup, run \`${exchange}\` on that node${restarts.join('')}.`,
+    Command: command('volume', 'inspect', volumeReference(view, volume)),
+    Since: at,
   }
 }
 

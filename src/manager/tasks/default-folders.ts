@@ -4,6 +4,7 @@ import { hasFeature } from '../../api/feature-levels.ts'
 import { bindSources } from '../../api/mounts/bind-sources.ts'
 import { dataFolders } from '../../api/mounts/data-folders.ts'
 import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
+import { isOfMachine } from '../../api/mounts/machine-folders.ts'
 import { isFolder, isStorableFolder, isStoredMount, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Service, Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
@@ -20,7 +21,7 @@ import { storedFolders } from './stored-folders.ts'
  */
 export function defaultFolders(service: Service | undefined, slot: number): readonly string[] {
   if (!service || settingValue(BACKUPS.binds, service.spec.Labels) !== undefined) return []
-  return storablePaths(service, slot, () => true)
+  return storablePaths(service, slot, () => true).filter((path) => !isOfMachine(path))
 }
 
 /** The names of the slot's folders that its label includes. From the level of the default on, those of volumes with `o: bind` count too. */

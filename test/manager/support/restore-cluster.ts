@@ -58,6 +58,8 @@ export class RestoreCluster extends NodeCommands {
   readonly large = new Set<string>()
   /** the targets of the folders that are symbolic links */
   readonly links = new Map<string, string>()
+  /** the folders at whose path the nodes have files when a recovery comes */
+  readonly occupied = new Map<string, 'replaceable' | 'fixed'>()
   /** whether `backUp` ends its run with a state */
   storesStates = true
   readonly #machines = new Map<string, Machine>()
@@ -288,17 +290,19 @@ export class RestoreCluster extends NodeCommands {
 
   async #download(
     nodeId: string,
-    { id, generation, snapshotId, mayReplace, deletes, folder = '' }: BackupCommandOf<'download-volume'>,
+    { id, generation, snapshotId, mayReplace, deletes, folder = '', spares }: BackupCommandOf<'download-volume'>,
     signal: AbortSignal,
   ): Promise<Download | undefined> {
     const disk = this.disk(nodeId)
     if (mayReplace && this.large.has(mayReplace.name)) return { needsRoom: true }
+    const found = spares && this.occupied.get(folder)
+    if (found === 'fixed') throw new CodedError('FOLDER_FIXED', 'a disk is mounted there')
     if (deletes) disk.volumes.delete(deletes.name)
     if ((await disk.list(LIST)).copies.some((one) => one.id === id && one.generations.includes(generation)))
       return undefined
     await sleep(this.c.clock, DOWNLOAD_MS, signal)
     await this.#putCopy(nodeId, id, generation, this.#snapshots.find((one) => one.id === snapshotId)?.writes, signal)
-    return { needsRoom: false, path: this.links.get(folder) }
+    return { needsRoom: false, path: this.links.get(folder), hasFiles: found === 'replaceable' }
   }
 
   async #putCopy(

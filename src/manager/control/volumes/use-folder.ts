@@ -18,6 +18,7 @@ import { usesFolder } from '../../tasks/stored-folders.ts'
 import { removed, updated } from '../../volumes/claims/binding.ts'
 import { nodeName, nodeReference, volumeReference } from '../../volumes/records/volume-texts.ts'
 import { isInService } from '../../volumes/records/volume-users.ts'
+import { awaitsChoiceOn } from '../../volumes/restores/found-files.ts'
 import type { ControlContext } from '../context.ts'
 import { beingRestored } from './volumes.ts'
 
@@ -63,7 +64,8 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
     .filter(({ spec, slots }) => isFolder(spec.Name) && pathOfFolder(spec.Name) === path && slots.length > 0)
   const others = claimed.filter(({ nodeId }) => nodeId !== node.id)
   const isChosen = others.length < claimed.length
-  const [old, second] = mostLikely(view, others, isChosen)
+  const offered = others.find((one) => awaitsChoiceOn(one, node.id))
+  const [old, second] = offered ? [offered] : mostLikely(view, others, isChosen)
   if (!old && isChosen) return undefined
   if (!old) throw refuse('no replica has its data at that path')
   if (second) {
@@ -71,7 +73,7 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
     throw refuse(`it may be a copy of ${references.join(' or ')}: drain the node that it comes from, and no other`)
   }
   const here = view.volumeAt(node.id, old.spec.Name)
-  const busy = [old, here].find((one) => one?.move || one?.restore || one?.leftBehind.length)
+  const busy = [old, here].filter((one) => one !== offered).find((one) => one?.move || one?.restore || one?.leftBehind.length)
   if (busy)
     throw refuse(busy.restore ? beingRestored(busy) : 'it is being moved: `swarmctl volume move --stop` ends that')
   const [writer] = writersOf(view, old)
@@ -84,7 +86,7 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
     return service && isInService(view, claim) && isOfDatabase(view, slotOf(service, claim.slot), here)
   })
   if (rival) throw refuse(`the database ${rival.service}.${rival.slot} has its own data there`)
-  const fresh = { hadContents: true, lastMark: undefined, retiredNode: undefined, problem: undefined }
+  const fresh = { hadContents: true, lastMark: undefined, retiredNode: undefined, problem: undefined, restore: undefined }
   const slots = old.slots.map(({ constraints: _ofOldNode, ...claim }) => claim)
   if (!here) return [updated(old, { ...fresh, nodeId: node.id, slots, leftBy: undefined, awaits: undefined })]
   const leftBy = here.leftBy?.filter((left) => !slots.some((one) => one.service === left.service))

@@ -4,6 +4,7 @@ import { posix } from 'node:path'
 import type { VolumeSubject } from '../../../api/backups/snapshot-tags.ts'
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { isWithin } from '../../../api/mounts/bind-sources.ts'
+import { mayBeOfMachine } from '../../../api/mounts/machine-folders.ts'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
@@ -21,9 +22,11 @@ export function formOf({ isFile, isLinked }: VolumeSubject): Pick<VolumeRestore,
 }
 
 /** Why the node cannot put the snapshot at this path; empty if it can, and for a volume. */
-export function pathObstacle(node: Node | undefined, name: string, { isFile }: Pick<VolumeRestore, 'isFile'>): string {
-  const isTooOld = isFile && (node?.olderLevel ?? Infinity) < LEVELS.folderBackups
-  return isTooOld ? 'it is too old to restore a single file' : folderObstacle(node, name)
+export function pathObstacle(node: Node | undefined, name: string, { isFile, spares }: Pick<VolumeRestore, 'isFile' | 'spares'>): string {
+  const isOld = (node?.olderLevel ?? Infinity) < LEVELS.folderBackups
+  if (isOld && isFile) return 'it is too old to restore a single file'
+  if (isOld && spares === 'system' && mayBeOfMachine(name)) return `it is too old to keep its own files at ${name}`
+  return folderObstacle(node, name)
 }
 
 /** The outermost of the other folders that has this one in it; undefined if there is none. */

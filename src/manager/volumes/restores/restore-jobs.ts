@@ -20,6 +20,7 @@ import { nodeName } from '../records/volume-texts.ts'
 import { lineageOf } from '../records/volume-users.ts'
 import type { Surveyor, VolumeLoopOptions } from '../survey/surveyor.ts'
 import { comesWithOuter, keptPlace, lacksDisk, outerFirst, outerFolder } from './folder-targets.ts'
+import { keepFoundFiles } from './found-files.ts'
 import { dataOf, replaceable, storeReplaced } from './restore-in-place.ts'
 import { completeRestore, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
 
@@ -54,9 +55,13 @@ export async function runRestoreJob(job: RestoreJob, generation: number, context
     case 'download':
       await surveyTarget(job, context)
       for (const volume of job.volumes) {
-        const { needsRoom, path } = await download(volume, { mayReplace: replaceable(context.view, volume) }, context)
+        const done = await downloadUnlessSpared(job, volume, context)
+        if (!done) return
+        const { needsRoom, path, hasFiles } = done
         found.set(volume.id, {
           path,
+          // The files of an inner folder go with the outer one.
+          hasFiles: outerFolder(volume, job.volumes) ? undefined : hasFiles,
           isInPlace: needsRoom || undefined,
           replacesData: undefined,
           replacedId: undefined,
@@ -117,10 +122,25 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
   return inventory
 }
 
+/** undefined if the node keeps its own files, which is then stored. */
+async function downloadUnlessSpared(job: RestoreJob, volume: Restoring, context: RestoreContext): Promise<Download | undefined> {
+  const { view, clock } = context
+  const { spares } = volume.restore
+  try {
+    return await download(volume, spares ? { spares } : { mayReplace: replaceable(view, volume) }, context)
+  } catch (error) {
+    if (!spares || errorCode(error) !== 'FOLDER_FIXED') throw error
+    await store(job, context, (current) =>
+      keepFoundFiles(view, current.find(({ id }) => id === volume.id)!, errorMessage(error), clock.wallMs()),
+    )
+    return undefined
+  }
+}
+
 /** Returns at once if the node has the download already. */
 async function download(
   volume: Restoring,
-  room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes'>,
+  room: Pick<BackupCommandOf<'download-volume'>, 'mayReplace' | 'deletes' | 'spares'>,
   context: RestoreContext,
 ): Promise<Download> {
   const { view, commands, clock, onProgress, signal } = context
@@ -135,7 +155,7 @@ async function download(
     sizeBytes,
     id: downloadId(id, restore),
     generation: DOWNLOAD_GENERATION,
-    ...(isFolder(spec.Name) ? { folder: spec.Name, ...(restore.isFile && { isFile: true }) } : room),
+    ...(isFolder(spec.Name) ? { folder: spec.Name, ...(restore.isFile && { isFile: true }), ...(room.spares && { spares: room.spares }) } : room),
   }
   const attempt = (more: { readonly isPartial?: true }): Promise<Download> =>
     new BackupCommands(commands, toNodeId, signal).download({ ...fields, ...more }, ({ bytes, percent }) =>

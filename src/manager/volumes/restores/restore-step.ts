@@ -9,9 +9,10 @@ import type { StoreView, Transaction } from '../../store/types.ts'
 import { isRunningMigration } from '../../tasks/migrations.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
-import { updated } from '../claims/binding.ts'
+import { removed, updated } from '../claims/binding.ts'
 import { nodeName } from '../records/volume-texts.ts'
 import { isLost, tasksUsing } from '../records/volume-users.ts'
+import { hasPlacedNamesake, isDispensable } from './found-files.ts'
 import { byUrgency, isMisplaced, isUnplaced, placeRestore } from './restore-places.ts'
 import { cancelRestore, isInstalling, isRestoring, type Restoring, resumed, unplaced } from './restores.ts'
 
@@ -31,6 +32,7 @@ export function advanceRestores(view: StoreView, context: ReconcileContext): rea
     const place = placeRestore(view, volume)
     if (place.kind === 'node')
       return [place.volumes.map((one) => updated(one, { restore: { ...one.restore, toNodeId: place.nodeId } }))]
+    if (isDispensable(view, volume) && hasPlacedNamesake(view, volume)) return [[removed(volume)]]
   }
   return []
 }

@@ -27,7 +27,7 @@ export function withRestore(
   volume: Volume,
   restore: Pick<
     VolumeRestore,
-    'id' | 'snapshotId' | 'takenAt' | 'requestedAt' | 'sizeBytes' | 'preferredNodeId' | 'isFile' | 'isLinked'
+    'id' | 'snapshotId' | 'takenAt' | 'requestedAt' | 'sizeBytes' | 'preferredNodeId' | 'isFile' | 'isLinked' | 'spares'
   >,
 ): Volume {
   return { ...volume, move: undefined, problem: undefined, restore: { ...restore, toNodeId: '', isForLoss: true } }
@@ -124,7 +124,7 @@ export function completeRestore(
   { nowMs, random }: ReconcileContext,
 ): Transaction {
   const { nodeId, restore, leftBehind } = volume
-  const { id, snapshotId, takenAt, toNodeId, replacedId } = restore
+  const { id, snapshotId, takenAt, toNodeId, replacedId, hasFiles } = restore
   // Nodes report no folders, and write nothing beside them.
   const isReported = !isFolder(volume.spec.Name)
   const { generation, keptAs } = installed
@@ -162,6 +162,7 @@ export function completeRestore(
       keptOn,
       generation,
       ...(replacedId && { replacedId }),
+      ...(hasFiles && { hasFiles }),
     },
   })
   return [change, ...(hasMoved ? uncovered(view, volume, random) : [])]

@@ -10,6 +10,7 @@ import { parseSnapshot } from '../../../../api/backups/snapshot-tags.ts'
 import { earlierPasswords, newStateKeys } from '../../../../api/backups/state-keys.ts'
 import { unreadableDamage, unreadableText } from '../../../../api/backups/unreadable-text.ts'
 import { IMAGE_FILE } from '../../../../api/messages/backup-commands.ts'
+import type { StoreObject } from '../../../../api/objects.ts'
 import { poll } from '../../../../lib/async/poll.ts'
 import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { someOf } from '../../../../lib/text/some-of.ts'
@@ -22,6 +23,7 @@ import { unplacedServices } from '../../../../manager/backups/unplaced-services.
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { toSecond } from '../../../../manager/volumes/records/volume-texts.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
+import { filesInPlace } from '../../../../worker/volumes/files-in-place.ts'
 import type { RestoreRequest } from '../../../membership-requests.ts'
 import type { MembershipAccess, ResticAccess } from '../../cluster-access.ts'
 import { engineImage } from '../../engine/image-store.ts'
@@ -62,8 +64,8 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
   const repository: KnownRepository = { ...access, id, ...(sshHostKeys && { sshHostKeys }) }
   if (earlier && requireRepository(earlier).access.id !== id) throw inCluster()
   const before = earlier ? undefined : await server.engine.docker(signal).listVolumes().catch(unlessRefused)
-  const failedImages = earlier
-    ? await loadImages(options, repository, await lackingImages(options, earlier), () => {})
+  const { failedImages, folderNotices } = earlier
+    ? { failedImages: await loadImages(options, repository, await lackingImages(options, earlier), () => {}), folderNotices: [] }
     : await createCluster(options, repository)
   const { view, nodeId } = requireManager(state())
   // Which volumes and services fit this node depends on its host name, which its worker reports a moment after the start.
@@ -85,6 +87,7 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
         view,
         (before?.Volumes ?? []).map(({ Name }) => Name),
       ),
+      ...folderNotices,
       ...surplusVolumes(view),
       ...notices,
     ],
@@ -98,6 +101,24 @@ function leftoverNotices(view: StoreView, names: readonly string[]): readonly st
   if (replaced.length === 0) return []
   return [
     `This machine already has data of ${someOf(replaced.sort(), MAX_NAMED_VOLUMES)}. The backup takes its place, and it is kept as NAME.replaced-TIME: see \`swarmctl volume ls\`.`,
+  ]
+}
+
+/** Must run before the restores begin. A path that cannot be read is left to its restore, which reports the error. */
+async function leftoverFolderNotices(objects: readonly StoreObject[]): Promise<readonly string[]> {
+  const paths = { none: new Set<string>(), replaceable: new Set<string>(), fixed: new Set<string>() }
+  for (const one of objects) {
+    if (one.kind !== 'volume' || !one.restore?.spares) continue
+    const found = await filesInPlace(one.spec.Name, one.restore.spares).catch(() => undefined)
+    paths[found?.kind ?? 'none'].add(one.spec.Name)
+  }
+  const notice = (names: ReadonlySet<string>, result: string): readonly string[] =>
+    names.size > 0
+      ? [`This machine already has files at ${someOf([...names].sort(), MAX_NAMED_VOLUMES)}. ${result}: \`swarmctl status\` has the commands to choose.`]
+      : []
+  return [
+    ...notice(paths.replaceable, 'The backup takes their place, and they are kept as PATH.replaced-TIME'),
+    ...notice(paths.fixed, "They stay, because they are on a disk that is mounted there or may be the system's, and a replica that needs them waits"),
   ]
 }
 
@@ -120,8 +141,8 @@ function inCluster(): CodedError {
   return new CodedError('CONFLICT', 'this machine is part of a cluster already: recover on one that is in none')
 }
 
-/** Returns a text for each image that it could not load. */
-async function createCluster(options: RecoverOptions, repository: KnownRepository): Promise<readonly string[]> {
+/** Returns a text for each image that it could not load, and those about the folders that this machine has already. */
+async function createCluster(options: RecoverOptions, repository: KnownRepository): Promise<Record<'failedImages' | 'folderNotices', readonly string[]>> {
   const { server, node, oldPassword, isRehearsal, say, signal } = options
   const { cluster, events, clock, random } = server
   const restic = cluster.restic()
@@ -161,10 +182,11 @@ async function createCluster(options: RecoverOptions, repository: KnownRepositor
     wallMs: clock.wallMs(),
     random,
   })
+  const folderNotices = await leftoverFolderNotices(backup.objects)
   signal.throwIfAborted()
   await cluster.restore({ ...node, backup, awaitNodesMs: 0 })
   events.refresh()
-  return failedImages
+  return { failedImages, folderNotices }
 }
 
 /** Later states must open with the repository's current password, even if this state needed an earlier one. */
