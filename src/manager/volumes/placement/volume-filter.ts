@@ -12,11 +12,12 @@ import { NodeInfo } from '../../placement/node-info.ts'
 import { joinersFilter } from '../../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { nodeSuitsTask } from '../../tasks/constraint.ts'
 import { type FolderClaim, folderTies, hasFolder, mayLeave } from '../../tasks/folder-ties.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { sharedPlacesOf } from '../../tasks/shared-places.ts'
-import { isLive, mayRun } from '../../tasks/slots.ts'
+import { isDown, isLive, mayRun } from '../../tasks/slots.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
 import { ambiguityText, restoreWaitText, unheardText } from '../advice/wait-texts.ts'
 import { claimedBy } from '../claims/binding.ts'
@@ -31,6 +32,7 @@ import {
   isInTransit,
   isLost,
   isSlotOf,
+  mountedNames,
   stays,
   trackedMounts,
   volumeOfSlot,
@@ -126,11 +128,10 @@ export function filtersWithVolumes(view: StoreView, task: Task): readonly Filter
  */
 function awaitedRestore(view: StoreView, task: Task, mounts: readonly DataMount[]): Restoring | undefined {
   const isAwaited = (volume: Restoring): boolean => {
-    const { toNodeId, isForLoss } = volume.restore
+    const { isForLoss } = volume.restore
     if ((volume.slots.length > 0 && !(isForLoss && isOfGlobalService(view, task))) || !isLost(view, volume))
       return false
-    if (!task.nodeId) return true
-    return toNodeId === task.nodeId || (toNodeId === '' && !view.volumeAt(task.nodeId, volume.spec.Name))
+    return !task.nodeId || mayComeTo(view, volume, task.nodeId)
   }
   return mounts
     .filter(({ name }) => !volumeOfSlot(view, task, name))
@@ -146,15 +147,24 @@ function restoredFolders(view: StoreView, task: Task): readonly Restoring[] {
     .filter(({ spec }) => usesFolder(task, spec.Name))
 }
 
-/** A replica that shared the folder waits for its restore. Otherwise it would create a new folder, which would replace the restored one. */
+/**
+ * A replica that shared the folder waits for its restore, and so does a global task on a node that may get it. Otherwise the task would
+ * create a new folder, which would take the place of the restored one.
+ */
 function awaitedFolder(view: StoreView, task: Task, folders: readonly Restoring[]): Restoring | undefined {
   const isTracked = (name: string): boolean => trackedMounts(view, task).some((mount) => mount.name === name)
+  const isUser = (folder: Restoring): boolean =>
+    folder.slots.some((claim) => isSlotOf(task, claim)) ||
+    (isOfGlobalService(view, task) &&
+      mountedNames(task).some(({ name, writes }) => writes && name === folder.spec.Name) &&
+      mayComeTo(view, folder, task.nodeId))
   return folders.find(
-    (folder) =>
-      !isTracked(folder.spec.Name) &&
-      (folder.move || isLost(view, folder)) &&
-      folder.slots.some((claim) => isSlotOf(task, claim)),
+    (folder) => !isTracked(folder.spec.Name) && (folder.move || isLost(view, folder)) && isUser(folder),
   )
+}
+
+function mayComeTo(view: StoreView, { restore: { toNodeId }, spec }: Restoring, nodeId: string): boolean {
+  return toNodeId === nodeId || (toNodeId === '' && !view.volumeAt(nodeId, spec.Name))
 }
 
 function closedFor(view: StoreView, name: string): readonly string[] {
@@ -220,11 +230,13 @@ function nodesFor(
   return lenders.length > 0 ? lenders : usableNodes(view, [own])
 }
 
-/** A replica borrows the folder of another only if no node with the same files can take it. */
+/** A replica borrows the folder of another only if its node is gone or closed to it, and no node with the same files can take it. */
 function nodesForFolder(view: StoreView, task: Task, tie: FolderClaim, others: readonly Filter[]): readonly string[] {
   const { record } = tie
   const same = view.list('node').filter((node) => node.id !== record.nodeId && hasFolder(view, task, tie, node))
-  const mayBorrow = !mayLeave(view, task, record) && !same.some((node) => isOpen(node, others))
+  const home = view.get('node', record.nodeId)
+  const isAway = !home || isDown(home) || home.spec.Availability === 'drain' || !nodeSuitsTask(home, task)
+  const mayBorrow = isAway && !mayLeave(view, task, record) && !same.some((node) => isOpen(node, others))
   const own = mayBorrow ? nodesFor(view, task, folderMount(record), record, others) : usableNodes(view, [record])
   return [...own, ...same.map(({ id }) => id)]
 }
