@@ -246,7 +246,8 @@ t.test('a replica that runs at the upgrade is tied without a restart', async (t)
   c.elect()
   await places(c)
   t.same(c.running('db'), before)
-  t.has(record(c, 'n1', '/srv/pg'), { hadContents: true, slots: [{ constraints: [] }] })
+  const { hadContents, slots } = record(c, 'n1', '/srv/pg')
+  t.strictSame([hadContents, slots.map(({ constraints }) => constraints)], [true, [[]]])
 })
 
 t.test('one line says that a service has no failover, unless every node has the same files', async (t) => {
