@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import { MAX_DEFAULT_BYTES } from '../../src/api/backups/folder-look.ts'
 import { parseSnapshot } from '../../src/api/backups/snapshot-tags.ts'
 import type { Labels, MountSpec, NodeDescription } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { sleep } from '../../src/lib/time/clock.ts'
 import { foldersJson, surveyFolders } from '../../src/manager/control/backups/folders.ts'
 import type { MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
@@ -125,7 +126,25 @@ t.test('a shared folder that is left out does not put the volumes of its service
   t.same(b.nodes.stores.toSorted(), ['n1 a_conf', 'n1 b_conf'])
   await b.cluster.update('a', (old) => ({ ...old, Labels: {} }))
   await b.backUp()
-  t.equal(b.nodes.stores.at(-1), `n1 ${MEDIA},a_conf,b_conf`, 'one service without the label includes it')
+  t.same(b.nodes.stores.slice(2).sort(), [`n1 ${MEDIA}`, 'n1 a_conf', 'n1 b_conf'], 'nor if the default includes it')
+  await b.label('a', 'true')
+  await b.backUp()
+  t.equal(b.nodes.stores.at(-1), `n1 ${MEDIA},a_conf,b_conf`, 'one service with the label links them')
+})
+
+t.test('a shared folder is read with the volumes of one stack, or of services that share a volume', async (t) => {
+  const cases = [
+    { stacks: ['x', 'x'], volumes: ['a_db', 'b_db'], stores: [`n1 ${MEDIA},a_db,b_db`] },
+    { stacks: ['x', 'y'], volumes: ['a_db', 'b_db'], stores: [`n1 ${MEDIA}`, 'n1 a_db', 'n1 b_db'] },
+    { stacks: ['', ''], volumes: ['db', 'db'], stores: [`n1 ${MEDIA},db`] },
+  ]
+  for (const { stacks, volumes, stores } of cases) {
+    const b = await start(t)
+    for (const [at, stack] of stacks.entries())
+      await b.deploy(`s${at}`, [bind(MEDIA), volume(volumes[at]!)], { Labels: stack ? { [STACK_LABEL]: stack } : {} })
+    await b.backUp()
+    t.same(b.nodes.stores.toSorted(), stores)
+  }
 })
 
 t.test('a folder that takes long to measure delays no other, also across a change of the leader', async (t) => {

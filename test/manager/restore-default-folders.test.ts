@@ -91,6 +91,41 @@ t.test('a deployer restores no such folder, not even into a volume, but the volu
   t.equal(r.marks('n1', 'shop_old'), 'a@n1')
 })
 
+t.test('a folder that another stack uses too is restored only by its path', async (t) => {
+  const r = await start(t, service([bind(PATH), DB]), service([bind(PATH)], { [STACK_LABEL]: 'blog' }))
+  await r.backUp('a', ({ spec }) => (spec.Name === PATH ? { earlierMs: 1000 } : {}))
+  r.mark('late')
+  const { Notes } = await r.restore({ Name: 'shop' })
+  t.match(Notes, [/not restored while other services use it too: .*`swarmctl backup restore n1\/\/srv\/shop`/])
+  t.same(marks(r), ['a@n1 late@n1', 'a@n1'])
+  t.same((await r.begin({ Name: 'shop', DryRun: true }, DEPLOYER)).Volumes.length, 1)
+  await r.restore({ Name: `n1/${PATH}` })
+  t.equal(r.marks('n1', PATH), 'a@n1')
+})
+
+t.test("a folder whose snapshot names another stack does not keep a deployer from the stack's volume", async (t) => {
+  const r = await start(t, service([bind(PATH), DB]))
+  await r.backUp('a', ({ spec }) => (spec.Name === PATH ? { stack: 'removed' } : {}))
+  t.match(await r.begin({ Name: 'shop_db', Only: true }, DEPLOYER), { State: 'begun' })
+})
+
+t.test('a folder that the last run lacks does not set the volumes back to an earlier run', async (t) => {
+  const r = await backedUp(t)
+  await r.backUp('b', ({ spec }) => spec.Name !== PATH && {})
+  t.match((await r.begin({ Name: 'shop', DryRun: true })).Notes.join(), /srv\/shop .* no snapshot/)
+  await agreed(r, { Name: 'shop' })
+  t.equal(r.marks('n1', 'shop_db'), 'a@n1 late@n1 b@n1')
+})
+
+t.test('a restore warns of a folder that was read at another moment than the volume', async (t) => {
+  const r = await start(t, service([bind(PATH), DB]))
+  await r.backUp('a', ({ spec }) => (spec.Name === PATH ? { earlierMs: 1000 } : {}))
+  t.match((await r.begin({ Name: 'shop', DryRun: true })).Notes, [
+    /read 1 second apart/,
+    /srv\/shop was read at another moment than .*shop_db/,
+  ])
+})
+
 t.test('the volumes of a removed stack are restored without its folder', async (t) => {
   const r = await backedUp(t)
   await r.c.write([{ kind: 'remove', objectKind: 'service', id: 'shop_web' }])

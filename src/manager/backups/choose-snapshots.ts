@@ -6,6 +6,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
@@ -22,7 +23,7 @@ import {
   stacksOf,
   type VolumeSnapshot,
 } from './match-snapshots.ts'
-import { momentGroup } from './moment-group.ts'
+import { momentGroup, standsAlone } from './moment-group.ts'
 
 const MAX_NAMED = 5
 
@@ -82,14 +83,15 @@ export function chooseSnapshots(
   if (isStack && isBeside) throw new CodedError('INVALID_PARAMETER', `--to takes one volume, and ${name} is a stack`)
   const isUnasked = (match: Match): boolean => isByDefault(view, match) && !ofVolume(match)
   // The default must not prevent a restore that would work without it, such as that of a removed stack.
-  const isSpared = (match: Match): boolean => isUnasked(match) && (isAlone || !isBackedUpNow(view, match))
+  const isSpared = (match: Match): boolean =>
+    isUnasked(match) && (isAlone || !isBackedUpNow(view, match) || isShared(view, match))
   const own = runs.map((run) => run.filter(isStack ? ofStack : ofVolume).filter((match) => !isSpared(match)))
   if (own.every((run) => run.length === 0))
     throw new CodedError(
       'CONFLICT',
-      `the backups of ${name} have no volume, and ${sparedText(view, runs.flat().find(ofStack)!)}`,
+      `the backups of ${name} have no volume, and ${sparedText(view, runs.flat().find(ofStack)!, wanted)}`,
     )
-  const { at, notes: ofRun } = chooseRun(view, own, wanted)
+  const { at, notes: ofRun } = chooseRun(view, own, wanted, isUnasked)
   // An id selects one replica's volume, or the run of a whole stack.
   const named = own[at]!.filter(({ snapshot }) => isStack || snapshot.id.startsWith(wanted.idPrefix))
   const isNeeded = (match: Match): boolean => !isStack || !isDiscarded(view, match)
@@ -137,11 +139,14 @@ export function chooseSnapshots(
         (match) =>
           `WARNING: ${labelOf(view, match)} was backed up at the same moment, but is not restored: their data may be inconsistent.`,
       ),
-      ...sparedFolders.map((match) => `WARNING: the data may be inconsistent, because ${sparedText(view, match)}.`),
+      ...sparedFolders.map(
+        (match) => `WARNING: the data may be inconsistent, because ${sparedText(view, match, wanted)}.`,
+      ),
       ...lagging.map(
         (label) =>
           `WARNING: ${label} is used together with it, but has no snapshot of that moment, and is not restored: their data may be inconsistent.`,
       ),
+      ...matches.filter(isUnasked).flatMap((match) => otherMomentNote(view, match, matches)),
       ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match, wanted)}.`),
       ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
     ],
@@ -191,6 +196,7 @@ function chooseRun(
   view: StoreView,
   runs: readonly (readonly Match[])[],
   wanted: Wanted,
+  isUnasked: (match: Match) => boolean,
 ): { readonly at: number; readonly notes: readonly string[] } {
   const { name, untilMs, idPrefix, isBeside } = wanted
   if (idPrefix !== '') {
@@ -216,7 +222,10 @@ function chooseRun(
       `${name} has no backup from ${timeText(untilMs)} or earlier: its oldest is from ${timeOf(oldest)}`,
     )
   }
-  const lackedBy = (at: number): readonly string[] => (isBeside ? [] : lacking(view, runs[at]!, runs.slice(at + 1)))
+  // A folder of the default that keeps failing must not set the volumes back to the last run that has it.
+  const asked = runs.map((run) => run.filter((match) => !isUnasked(match)))
+  const lackedBy = (at: number): readonly string[] =>
+    isBeside ? [] : lacking(view, runs[at]!, (asked[at]!.length > 0 ? asked : runs).slice(at + 1))
   const at = early.find((one) => lackedBy(one).length === 0)!
   const note = `The run of ${timeOf(runs[latest]!)} lacks ${someOf(lackedBy(latest), MAX_NAMED)}, so an earlier one is taken.`
   return { at, notes: at === latest ? [] : [note] }
@@ -238,6 +247,21 @@ function withoutMoment(view: StoreView, matches: readonly Match[], ofMoment: rea
   return [...partners].filter(
     (volume) => !ofMoment.some((match) => match.volume === volume) && coverageOf(view, volume).kind === 'due',
   )
+}
+
+/** A node reads a folder of the default by itself if it cannot copy it together with the volumes. */
+function otherMomentNote(view: StoreView, folder: Match, matches: readonly Match[]): readonly string[] {
+  const partners: readonly (Volume | undefined)[] = folder.volume
+    ? momentGroup(view, folder.volume, (one) => isDue(view, one))
+    : []
+  const other = matches.find(
+    ({ volume, snapshot }) => partners.includes(volume) && snapshot.timeMs !== folder.snapshot.timeMs,
+  )
+  return other
+    ? [
+        `WARNING: ${labelOf(view, folder)} was read at another moment than ${labelOf(view, other)}: their data may be inconsistent.`,
+      ]
+    : []
 }
 
 /** The wanted volumes that get no snapshot: those of the cluster, and removed ones that the run before has stored. */
@@ -294,8 +318,14 @@ function isDiscarded(view: StoreView, { snapshot: { name, stack, service }, volu
   return view.list('service').some(({ spec }) => spec.Labels?.[STACK_LABEL] === stack)
 }
 
-function sparedText(view: StoreView, match: Match): string {
+function isShared(view: StoreView, { volume }: Match): boolean {
+  return volume !== undefined && standsAlone(view, volume)
+}
+
+function sparedText(view: StoreView, match: Match, wanted: Wanted): string {
   const fact = `the folder ${labelOf(view, match)} is not restored`
+  if (isShared(view, match))
+    return `${fact} while other services use it too: an admin restores it with \`${commandOf('restore', wanted)} ${shellText([labelOf(view, match)])}\``
   return isBackedUpNow(view, match) ? `${fact} with --only` : `${fact} while no service has it backed up`
 }
 

@@ -309,7 +309,8 @@ function migrationNote(view: StoreView, { snapshot, volume }: Match): readonly s
 
 /** The proposer checks each write. This also refuses a restore that would be incomplete for a restricted caller, and a dry run. */
 function requireOwn(view: StoreView, rights: Rights, all: readonly VolumeSnapshot[], matches: readonly Match[]): void {
-  const hidden = all.filter((snapshot) => !mayReadSnapshot(rights, snapshot))
+  // Only an admin restores a folder of the default, whichever stack its snapshot names.
+  const hidden = all.filter((snapshot) => !snapshot.isByDefault && !mayReadSnapshot(rights, snapshot))
   const foreign = matches.find(
     ({ snapshot: { runId, timeMs, node }, volume }) =>
       (volume && !isVisible(view, rights, volume)) ||
