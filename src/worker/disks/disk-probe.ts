@@ -4,7 +4,6 @@ import type { BigIntStats } from 'node:fs'
 import { type FileHandle, open, opendir, readFile, readlink, realpath } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { isWithin, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
-import { Mutex } from '../../lib/async/mutex.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
@@ -12,9 +11,11 @@ import { type Mount, parseMounts } from '../../lib/files/mount-table.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { isNetworkType } from '../docker/bind-probe.ts'
 import { orIfAbsent } from '../volumes/directories.ts'
+import { KeyedMutex } from '../volumes/keyed-mutex.ts'
 import { runProgram } from '../volumes/program.ts'
 import type { DiskAccess, FileSystem, FolderLook } from './disk-access.ts'
 import { fileSystemOf, hasDevice } from './file-system.ts'
+import { LookQueue } from './look-queue.ts'
 
 /** Opens anything without reading it, also a socket or a pipe (open(2)). Node has no name for the flag. */
 const O_PATH = 0o10000000
@@ -37,8 +38,8 @@ interface Known {
 export class DiskProbe implements DiskAccess {
   readonly #file: string
   readonly #clock: Clock
-  /** As in BindProbe, so that a file system that hangs holds only one of Node's threads. */
-  readonly #queues = { local: new Mutex(), network: new Mutex(), devices: new Mutex() }
+  readonly #queues: Readonly<Record<'local' | 'network', LookQueue>>
+  readonly #devices = new KeyedMutex()
   readonly #known = new Map<string, Known>()
   #reading: Promise<readonly Mount[]> | undefined
 
@@ -46,6 +47,7 @@ export class DiskProbe implements DiskAccess {
   constructor(file: string, clock: Clock) {
     this.#file = file
     this.#clock = clock
+    this.#queues = { local: new LookQueue(clock), network: new LookQueue(clock) }
   }
 
   read(): Promise<string | undefined> {
@@ -61,7 +63,9 @@ export class DiskProbe implements DiskAccess {
     const isNetwork =
       this.#known.get(path)?.fileSystem.kind === 'network' ||
       before.some(({ type, point }) => isNetworkType(type) && isWithin(path, point))
-    const place = await this.#queues[isNetwork ? 'network' : 'local'].run(() => placeOf(path).catch(() => undefined))
+    const place = await this.#queues[isNetwork ? 'network' : 'local'].run(path, () =>
+      placeOf(path).catch(() => undefined),
+    )
     if (!place) return 'failing'
     const { hasData, mountId } = place
     const known = this.#known.get(path)
@@ -69,7 +73,7 @@ export class DiskProbe implements DiskAccess {
     // The table is read again, because the look may have waited for its turn, or caused an automount.
     const mounts = await this.#mounts()
     const mount = mounts.find(({ id }) => id === mountId)
-    const uuid = mount && (await this.#queues.devices.run(() => this.#uuidOf(mount)))
+    const uuid = mount && (await this.#devices.run(mount.source, () => this.#uuidOf(mount)))
     if (!mount || uuid === undefined) return 'failing'
     const fileSystem = fileSystemOf(mount, uuid)
     if (this.#known.size > 2 * MAX_BIND_SOURCES) this.#known.clear()

@@ -1,7 +1,8 @@
 // Which folders a node takes for ones with a missing disk, on real file systems in loop devices. Each verdict is that of a new worker, which
 // has only the stored record, as after a boot.
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -37,7 +38,7 @@ function machine(t: Test) {
     await disks.look([join(root, folder)], LOOK_WITHIN_MS)
     return disks.absentAround([join(root, folder)])?.fileSystem.name
   }
-  return { awaited, boot }
+  return { awaited, boot, root }
 }
 
 const make = (type: string, file: string): string => `truncate -s 320M ${file}; mkfs.${type} -q ${file}`
@@ -99,4 +100,25 @@ t.test('a new tmpfs or overlay is no reason to wait', async (t) => {
   await awaited(`${overlay}; echo 1 >mnt/rows`)
   t.match(await awaited('umount mnt other'), /^overlay \(overlay\)/)
   t.notOk(await awaited(overlay))
+})
+
+t.test('a mount that hangs holds up only its own folders', async (t) => {
+  const { awaited, boot, root } = machine(t)
+  const [hung, link, sound] = [join(root, 'mnt/pg'), join(root, 'link'), join(root, 'other')]
+  await awaited('mkdir mnt/pg; echo 1 >mnt/pg/rows; echo 1 >other/rows; ln -s mnt/pg link', 'link')
+  await awaited('true', 'other')
+  // No program serves this FUSE mount, so each call waits until the descriptor is closed.
+  const fuse = openSync('/dev/fuse', 'r+')
+  try {
+    const args = ['-i', '-t', 'fuse', '-o', 'fd=3,rootmode=40000,user_id=0,group_id=0', 'hung', join(root, 'mnt')]
+    execFileSync('mount', args, { stdio: ['ignore', 'ignore', 'inherit', fuse] })
+    const disks = await boot()
+    await disks.look([link, ...[1, 2, 3, 4].flatMap((n) => [`${link}/${n}`, `${hung}/${n}`])], 100)
+    await disks.look([sound], 30_000)
+    t.notOk(disks.absentAround([sound]))
+    t.match(disks.absentAround([link]), { isMissing: false })
+  } finally {
+    closeSync(fuse)
+    await must(['umount', '--lazy', '--no-canonicalize', join(root, 'mnt')])
+  }
 })
