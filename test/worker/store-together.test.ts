@@ -161,3 +161,29 @@ t.test("a failed hook fails its tree alone, and a store's failure fails all", as
   other.save = () => Promise.reject(new CodedError('REPOSITORY_LOCKED', 'locked'))
   await t.rejects(store(other), { code: 'REPOSITORY_LOCKED' })
 })
+
+t.test('a folder of the default that cannot be copied with a volume gets a moment of its own', async (t) => {
+  const codes = ['VOLUME_DISK_FULL', 'PAUSE_TOO_LONG', 'PROGRAM_FAILED'] as const
+  for (const error of [...codes.map((code) => new CodedError(code, 'no copy')), new Error('no copy')])
+    for (const canCopyAlone of [true, false]) {
+      const { folder, store, copier, pauses } = start(t, ['db', 'conf'])
+      const [db, conf] = [folder('db', 'old'.repeat(10_000)), Object.assign(folder('conf'), { isByDefault: true })]
+      for (const tree of [db, conf]) tree.onRead = () => write(tree)
+      const { during } = copier
+      copier.during = (trees, work) =>
+        trees.includes(conf) && (trees.length > 1 || !canCopyAlone) ? Promise.reject(error) : during(trees, work)
+      const [ofDb, ofConf] = (await store(db, conf)).snapshots
+      t.ok('snapshotId' in ofDb!)
+      t.match(ofConf, canCopyAlone ? { snapshotId: String } : { failure: /no copy/, markedId: String })
+      t.equal(pauses.at(-1), canCopyAlone ? 'conf' : 'db')
+    }
+})
+
+t.test('a folder of the default is read after the volume, and fails alone if its disk does', async (t) => {
+  const { folder, store, shown } = start(t, [])
+  const [conf, db] = [Object.assign(folder('conf'), { isByDefault: true }), folder('db')]
+  await store(conf, db)
+  t.same(shown(), ['db old', 'conf old'])
+  conf.directory = () => Promise.reject(new Error('EIO'))
+  t.match((await store(conf, db)).snapshots, [{ failure: 'EIO' }, { snapshotId: '2' }])
+})

@@ -104,6 +104,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const trees = volumes.map(
       (volume): VolumeTree => ({
         source: volume.source,
+        isByDefault: volume.identity.isByDefault,
         prepare: async () => {
           const { source, hook } = volume
           if (hook) await this.#volumes.hook({ kind: 'hook', name: source.name, command: hook }, signal)
@@ -117,7 +118,10 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const copies = await this.#volumes.localCopies()
     const copier: Copier<VolumeTree> = {
       hasRoomFor: ({ source }, diskBytes) => copies.hasRoomFor(source.name, diskBytes),
-      during: (some, work) => copies.during({ volumes: some.map(({ source }) => source), maxPauseMs }, signal, work),
+      during: (some, work) => {
+        const sources = some.map(({ source, isByDefault }) => ({ ...source, mayLoseFiles: isByDefault }))
+        return copies.during({ volumes: sources, maxPauseMs }, signal, work)
+      },
       duringParts: (some, parts, work) =>
         this.#volumes.withPartsCopied({ volumes: some.map(({ source }) => source), maxPauseMs }, parts, signal, work),
       drop: ({ source }) => copies.drop(source.name),

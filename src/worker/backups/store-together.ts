@@ -1,9 +1,10 @@
 // Stores directory trees as they were at one moment. A quiet tree is read in place, and a scan afterwards verifies that it has not changed.
 // For a busy tree, the busy parts or all files are copied while its writers are paused. Files that are not copied must stay unchanged from
-// before that pause until they are read. If none of this works, the tree gets a marked snapshot.
+// before that pause until they are read. If none of this works, the tree gets a marked snapshot. A folder that only the default
+// includes gives way to the other trees: if it cannot be copied with them, it gets a moment of its own.
 
 import type { FailedVolume, StoredSnapshot, StoredVolumes } from '../../api/messages/backup-commands.ts'
-import { errorCode, errorMessage } from '../../lib/errors.ts'
+import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type BusyParts, findBusyParts, isRestAsSeen, type PartsCopy } from '../volumes/busy-parts.ts'
 import { measureTree, type TreeSize } from '../volumes/directories.ts'
@@ -35,6 +36,8 @@ export interface TreeSnapshot extends StoredSnapshot {
 }
 
 export interface Tree {
+  /** whether it is a folder that only the default includes */
+  readonly isByDefault?: boolean | undefined
   /** runs once, before anything is read */
   prepare(): Promise<void>
   /** @throws if the tree is gone */
@@ -111,7 +114,9 @@ class Group<T extends Tree> {
   readonly #failed = new Map<T, FailedVolume>()
   /** the trees that changed while they were read in place */
   readonly #disturbed = new Map<T, Disturbance>()
-  /** whether that has happened in the present attempt */
+  /** the folders that are stored after the other trees, because a copy of all has failed */
+  readonly #postponed = new Set<T>()
+  /** whether a tree was disturbed or postponed in the present attempt */
   #isInVain = false
   /** the longest pause */
   #pauseMs = 0
@@ -122,18 +127,25 @@ class Group<T extends Tree> {
 
   async store(trees: readonly T[]): Promise<StoredVolumes> {
     for (const tree of trees) await this.#alone(tree, () => tree.prepare())
-    // The loop terminates, because a tree is disturbed at most twice.
-    do {
-      this.#isInVain = false
-      await this.#attempt(trees.filter((tree) => !this.#failed.has(tree)))
-    } while (this.#isInVain)
+    await this.#repeat(() => trees.filter((tree) => !this.#postponed.has(tree)))
+    await this.#repeat(() => [...this.#postponed])
     const snapshots = trees.map((tree) => this.#failed.get(tree) ?? plain(this.#stored.get(tree)!))
     return { pauseMs: this.#pauseMs, snapshots }
   }
 
+  /** The loop terminates, because a tree is disturbed at most twice, and postponed at most once. */
+  async #repeat(trees: () => readonly T[]): Promise<void> {
+    do {
+      this.#isInVain = false
+      await this.#attempt(trees().filter((tree) => !this.#failed.has(tree)))
+    } while (this.#isInVain)
+  }
+
   async #attempt(trees: readonly T[]): Promise<void> {
     const seen = new Map<T, Seen>()
-    for (const tree of trees) await this.#alone(tree, async () => void seen.set(tree, await this.#see(tree)))
+    // The folders of the default are scanned first and read last, so that the other trees need not stay unchanged for longer.
+    for (const tree of trees.toSorted((a, b) => defaultsLast(b, a)))
+      await this.#alone(tree, async () => void seen.set(tree, await this.#see(tree)))
     const sizeOf = (tree: T): number => seen.get(tree)!.look.diskBytes
     const isBusy = (tree: T): boolean => this.#disturbed.has(tree) || seen.get(tree)!.look.state === undefined
     const busy = [...seen.keys()].filter(isBusy).sort((a, b) => sizeOf(a) - sizeOf(b))
@@ -143,13 +155,16 @@ class Group<T extends Tree> {
       store: (tree: T, at: number) => Promise<void>,
       copied: readonly T[],
     ): Promise<void> => {
-      for (const tree of quiet)
-        if (!this.#isInVain) await this.#alone(tree, () => this.#storeInPlace(tree, seen.get(tree)!, stillMs))
-      for (const [at, tree] of copied.entries()) if (!this.#isInVain) await this.#alone(tree, () => store(tree, at))
+      for (const tree of [...quiet, ...copied].sort(defaultsLast)) {
+        if (this.#isInVain) return
+        const at = copied.indexOf(tree)
+        await this.#alone(tree, () => (at < 0 ? this.#storeInPlace(tree, seen.get(tree)!, stillMs) : store(tree, at)))
+      }
     }
     const parts = await this.#busyParts(busy, seen)
     if (parts) {
       const failure = await this.#copying(
+        busy,
         (work) => this.#options.copier!.duringParts(busy, parts, work),
         ({ directories, stillMs }) => {
           const copyAt = (at: number): PartsCopy => ({ parts: parts[at]!, directory: directories[at]! })
@@ -192,7 +207,8 @@ class Group<T extends Tree> {
   }
 
   /**
-   * Calls `work` once, with copies of as many of the trees as possible. Returns why each of the others has none.
+   * Calls `work` once, with copies of as many of the trees as possible. Returns why each of the others has none. If it postpones a
+   * folder instead, the attempt is in vain.
    * @param busy the smallest first
    */
   async #withCopies(
@@ -204,10 +220,17 @@ class Group<T extends Tree> {
     const rest = copier ? [...busy] : []
     while (rest.length > 0) {
       const failure = await this.#copying(
+        rest,
         (own) => copier!.during(rest, own),
         (moment) => work(rest, moment),
       )
       if (!failure) return obstacles
+      const folders = rest.filter(({ isByDefault }) => isByDefault)
+      if (folders.length > 0 && folders.length < rest.length) {
+        for (const folder of folders) this.#postponed.add(folder)
+        this.#isInVain = true
+        return obstacles
+      }
       // The smaller trees may fit without the largest. After any other failure, a second try could pause the writers in vain.
       for (const tree of rest.splice(failure.code === 'VOLUME_DISK_FULL' ? -1 : 0)) obstacles.set(tree, failure.message)
     }
@@ -217,6 +240,7 @@ class Group<T extends Tree> {
 
   /** Runs `copy`, which calls `work`. Returns the error if no copy could be made; otherwise undefined. */
   async #copying(
+    trees: readonly T[],
     copy: (work: (moment: Moment) => Promise<void>) => Promise<void>,
     work: (moment: Moment) => Promise<void>,
   ): Promise<{ readonly code: string; readonly message: string } | undefined> {
@@ -230,7 +254,7 @@ class Group<T extends Tree> {
       return undefined
     } catch (error) {
       const code = errorCode(error) ?? ''
-      if (isCopied || !COPY_FAULTS.has(code)) throw error
+      if (isCopied || !(COPY_FAULTS.has(code) || trees.some((tree) => this.#isFaultOfDisk(tree, error)))) throw error
       return { code, message: errorMessage(error) }
     }
   }
@@ -279,10 +303,19 @@ class Group<T extends Tree> {
     try {
       await work()
     } catch (error) {
-      if (!TREE_FAULTS.has(errorCode(error) ?? '')) throw error
+      if (!TREE_FAULTS.has(errorCode(error) ?? '') && !this.#isFaultOfDisk(tree, error)) throw error
       this.#failed.set(tree, { failure: errorMessage(error) })
     }
   }
+
+  /** A folder of the host may lie on a failing disk, or vanish. The errors of the repository all have a code of ours. */
+  #isFaultOfDisk({ isByDefault }: T, error: unknown): boolean {
+    return isByDefault === true && !(error instanceof CodedError) && !this.#options.signal.aborted
+  }
+}
+
+function defaultsLast(a: Tree, b: Tree): number {
+  return Number(a.isByDefault ?? false) - Number(b.isByDefault ?? false)
 }
 
 function plain({ snapshotId, timeMs, sizeBytes, addedBytes }: StoredSnapshot): StoredSnapshot {

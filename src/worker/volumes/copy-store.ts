@@ -19,7 +19,7 @@ import { BLOCKS_FORMAT } from './blocks/frames.ts'
 import { isEmpty, orIfAbsent, removeTree, syncDisk, textIn, withDiskReserve } from './directories.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 import type { Sender } from './node-volumes.ts'
-import { markOutdated, receiveTree } from './rsync.ts'
+import { markOutdated, type ReceiveOptions, receiveTree } from './rsync.ts'
 
 /** A complete copy whose files do not come from another node. */
 export interface FilledCopy {
@@ -64,8 +64,13 @@ export class CopyStore {
   }
 
   /** @param place a directory outside the store, which stands for `incoming` */
-  async receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal, place?: string): Promise<void> {
-    const { volume, keep, isLive, pauses } = command
+  async receive(
+    command: Command<'receive'> & Pick<ReceiveOptions, 'mayLoseFiles'>,
+    sender: Sender,
+    signal: AbortSignal,
+    place?: string,
+  ): Promise<void> {
+    const { volume, keep, isLive, pauses, mayLoseFiles } = command
     const incoming = place ?? (await this.#prepare(volume.id, keep))
     const files = join(incoming, 'data')
     const sinceFile = join(incoming, 'since')
@@ -88,7 +93,7 @@ export class CopyStore {
       const copied = [...(await this.#lineages(volume.id)).values()].filter((one) => one !== undefined)
       const { paths, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs, copied)
       if (paths) await markOutdated(files, paths)
-      const options = { comparesAll: !paths, isLive, onProgress }
+      const options = { comparesAll: !paths, isLive, mayLoseFiles, onProgress }
       const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined
       const ofBlocks = { directory: files, lastCopy, digests, attributesFile: join(incoming, 'attributes') }
       await withDiskReserve(place ?? this.#root, this.#clock, signal, (sparing) =>

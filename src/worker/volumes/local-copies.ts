@@ -22,6 +22,7 @@ import { CopyStore } from './copy-store.ts'
 import { measureTree, removeTree, reserveBytes } from './directories.ts'
 import { KeyedMutex } from './keyed-mutex.ts'
 import type { NodeVolumes, Sender } from './node-volumes.ts'
+import type { ReceiveOptions } from './rsync.ts'
 
 export interface LocalCopiesOptions {
   readonly root: string
@@ -40,8 +41,11 @@ export interface LocalCopiesOptions {
   readonly random: Random
 }
 
+type Tolerance = Pick<ReceiveOptions, 'mayLoseFiles'>
+type Source = SourceVolume & Tolerance
+
 export interface MomentRequest {
-  readonly volumes: readonly RequiredVolume[]
+  readonly volumes: readonly (RequiredVolume & Tolerance)[]
   readonly maxPauseMs: number
 }
 
@@ -139,7 +143,7 @@ export class LocalCopies {
   }
 
   async #read(
-    volumes: readonly SourceVolume[],
+    volumes: readonly Source[],
     maxPauseMs: number,
     signal: AbortSignal,
   ): Promise<Omit<Moment, 'directories'>> {
@@ -217,7 +221,7 @@ export class LocalCopies {
    * @param maxPauseMs undefined: the containers keep running
    */
   async #copy(
-    volumes: readonly SourceVolume[],
+    volumes: readonly Source[],
     maxPauseMs: number | undefined,
     signal: AbortSignal,
   ): Promise<Omit<Moment, 'directories'>> {
@@ -246,7 +250,7 @@ export class LocalCopies {
   }
 
   /** Starts a receiver. When it is ready, this resolves with the function that sends it the volume. */
-  #receive(volume: SourceVolume, isLive: boolean, scope: Scope): Promise<() => Promise<void>> {
+  #receive({ mayLoseFiles, ...volume }: Source, isLive: boolean, scope: Scope): Promise<() => Promise<void>> {
     const { signal } = scope
     const collector = new BufferCollector()
     const [near, far] = duplexPair((sizeBytes) => collector.count(sizeBytes))
@@ -263,7 +267,11 @@ export class LocalCopies {
       }
       const sender: Sender = { bytes: near, changesSince, onProgress: () => {} }
       scope.spawn('receive', () =>
-        this.#store.receive({ kind: 'receive', volume, keep: 0, isLive, pauses: !isLive }, sender, signal),
+        this.#store.receive(
+          { kind: 'receive', volume, keep: 0, isLive, pauses: !isLive, mayLoseFiles },
+          sender,
+          signal,
+        ),
       )
     })
   }
