@@ -246,8 +246,8 @@ t.test('a replica that runs at the upgrade is tied without a restart', async (t)
   c.elect()
   await places(c)
   t.same(c.running('db'), before)
-  const { hadContents, slots } = record(c, 'n1', '/srv/pg')
-  t.strictSame([hadContents, slots.map(({ constraints }) => constraints)], [true, [[]]])
+  const folder = record(c, 'n1', '/srv/pg')
+  t.strictSame([folder.hadContents, folder.slots.map(({ constraints }) => constraints)], [true, [[]]])
 })
 
 t.test('one line says that a service has no failover, unless every node has the same files', async (t) => {
