@@ -36,6 +36,7 @@ import type { Log } from '../../lib/log.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { type PartsCopy, viewOf } from '../volumes/busy-parts.ts'
 import { digHoles, measureTree, orIfAbsent, type Room, restoreRoomBytes } from '../volumes/directories.ts'
+import { replacesFiles } from '../volumes/files-in-place.ts'
 import { resolved, SINGLE_FILE } from '../volumes/host-folders.ts'
 import type { RepositoryVolumes } from '../volumes/repository-volumes.ts'
 import { lookAtFolder, ownFilesIn } from './look-at-folder.ts'
@@ -191,8 +192,9 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
         percent: Math.min(99, Math.floor((100 * bytes) / (sizeBytes || 1))),
       })
     const copy = { id, generation, origin: snapshotId, lineage }
-    const { folder, isFile } = command
+    const { folder, isFile, spares } = command
     if (folder) await this.#requireNoOwnFiles(await resolved(pathOfFolder(folder)), command, 'replaced')
+    const hasFiles = folder && spares ? await replacesFiles(folder, spares) : undefined
     const requireRoom = (room: Room): Promise<Place> => this.#placeOf(command, room, signal)
     const room = folder ? undefined : await this.#volumes.scarceRoom(copy, sizeBytes, mayReplace ?? deletes, signal)
     if (room && (await requireRoom(room)) === 'in place' && mayReplace) {
@@ -223,7 +225,11 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
       return files
     }
     if (folder)
-      return { needsRoom: false, path: await this.#volumes.fillFolder({ id, folder, requireRoom }, signal, fill) }
+      return {
+        needsRoom: false,
+        path: await this.#volumes.fillFolder({ id, folder, requireRoom }, signal, fill),
+        ...(hasFiles && { hasFiles }),
+      }
     await this.#volumes.fillCopy(copy, signal, fill)
     return { needsRoom: false }
   }
