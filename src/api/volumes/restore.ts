@@ -46,7 +46,8 @@ export interface VolumeRestore {
 }
 
 /** The volume's last completed restore. */
-export interface VolumeRestored extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId' | 'hasFiles'> {
+export interface VolumeRestored
+  extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId' | 'hasFiles'> {
   readonly at: string
   /** the stamp of the restored data; the record has another one once that data was moved or replaced */
   readonly stamp: string

@@ -12,7 +12,11 @@ const MAX_NAMED = 10
 
 /** One text for each name. */
 export function surplusVolumes(view: StoreView): readonly string[] {
-  const waiting = view.list('volume').filter(isUnplaced).filter((volume) => !isDispensable(view, volume)).sort(byUrgency(view))
+  const waiting = view
+    .list('volume')
+    .filter(isUnplaced)
+    .filter((volume) => !isDispensable(view, volume))
+    .sort(byUrgency(view))
   return [...groupBy(waiting, ({ spec }) => spec.Name)].flatMap(([name, volumes]) => {
     const placed = view.volumesNamed(name).filter((volume) => volume.restore?.toNodeId || !isLost(view, volume))
     const surplus = volumes.slice(Math.max(view.list('node').length - placed.length, 0))

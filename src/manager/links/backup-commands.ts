@@ -97,7 +97,11 @@ export class BackupCommands {
       const { result } = await open.expect('done', onProgress)
       const { needsRoom, path, hasFiles } = (result ?? {}) as Partial<Download>
       const hasPath = fields.folder !== undefined && typeof path === 'string' && FOLDER_PATH.test(path)
-      return { needsRoom: fields.mayReplace !== undefined && needsRoom === true, ...(hasPath && { path }), ...(fields.spares && hasFiles === true && { hasFiles }) }
+      return {
+        needsRoom: fields.mayReplace !== undefined && needsRoom === true,
+        ...(hasPath && { path }),
+        ...(fields.spares && hasFiles === true && { hasFiles }),
+      }
     })
   }
 

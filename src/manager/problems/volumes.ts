@@ -46,7 +46,10 @@ export function problemsOfVolumes(view: StoreView, nowMs: number): readonly Prob
     // A recovery from a copy is listed under its own key, so that another problem of the volume cannot hide that writes were lost.
     return [
       ...listed(`volume/${id}`, uncopied(view, volume, nowMs) ?? unmoved(view, volume, nowMs)),
-      ...listed(`volume/${id}/recovery`, recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs) ?? leftoverFolder(view, volume, nowMs)),
+      ...listed(
+        `volume/${id}/recovery`,
+        recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs) ?? leftoverFolder(view, volume, nowMs),
+      ),
     ]
   })
 }

@@ -8,7 +8,9 @@ import { CodedError } from '../../lib/errors.ts'
 import { mountWithin, resolved } from './host-folders.ts'
 import { hasOwnFiles } from './mount-point.ts'
 
-export type FilesInPlace = { readonly kind: 'none' | 'replaceable' } | { readonly kind: 'fixed'; readonly reason: string }
+export type FilesInPlace =
+  | { readonly kind: 'none' | 'replaceable' }
+  | { readonly kind: 'fixed'; readonly reason: string }
 
 export async function filesInPlace(name: string, spares: Spared): Promise<FilesInPlace> {
   const path = await resolved(pathOfFolder(name))

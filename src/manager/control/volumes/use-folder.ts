@@ -73,7 +73,9 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
     throw refuse(`it may be a copy of ${references.join(' or ')}: drain the node that it comes from, and no other`)
   }
   const here = view.volumeAt(node.id, old.spec.Name)
-  const busy = [old, here].filter((one) => one !== offered).find((one) => one?.move || one?.restore || one?.leftBehind.length)
+  const busy = [old, here]
+    .filter((one) => one !== offered)
+    .find((one) => one?.move || one?.restore || one?.leftBehind.length)
   if (busy)
     throw refuse(busy.restore ? beingRestored(busy) : 'it is being moved: `swarmctl volume move --stop` ends that')
   const [writer] = writersOf(view, old)
@@ -86,7 +88,13 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
     return service && isInService(view, claim) && isOfDatabase(view, slotOf(service, claim.slot), here)
   })
   if (rival) throw refuse(`the database ${rival.service}.${rival.slot} has its own data there`)
-  const fresh = { hadContents: true, lastMark: undefined, retiredNode: undefined, problem: undefined, restore: undefined }
+  const fresh = {
+    hadContents: true,
+    lastMark: undefined,
+    retiredNode: undefined,
+    problem: undefined,
+    restore: undefined,
+  }
   const slots = old.slots.map(({ constraints: _ofOldNode, ...claim }) => claim)
   if (!here) return [updated(old, { ...fresh, nodeId: node.id, slots, leftBy: undefined, awaits: undefined })]
   const leftBy = here.leftBy?.filter((left) => !slots.some((one) => one.service === left.service))

@@ -22,7 +22,11 @@ export function formOf({ isFile, isLinked }: VolumeSubject): Pick<VolumeRestore,
 }
 
 /** Why the node cannot put the snapshot at this path; empty if it can, and for a volume. */
-export function pathObstacle(node: Node | undefined, name: string, { isFile, spares }: Pick<VolumeRestore, 'isFile' | 'spares'>): string {
+export function pathObstacle(
+  node: Node | undefined,
+  name: string,
+  { isFile, spares }: Pick<VolumeRestore, 'isFile' | 'spares'>,
+): string {
   const isOld = (node?.olderLevel ?? Infinity) < LEVELS.folderBackups
   if (isOld && isFile) return 'it is too old to restore a single file'
   if (isOld && spares === 'system' && mayBeOfMachine(name)) return `it is too old to keep its own files at ${name}`

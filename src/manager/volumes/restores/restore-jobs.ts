@@ -123,7 +123,11 @@ async function surveyTarget({ nodeId, volumes }: RestoreJob, { surveyor, signal 
 }
 
 /** undefined if the node keeps its own files, which is then stored. */
-async function downloadUnlessSpared(job: RestoreJob, volume: Restoring, context: RestoreContext): Promise<Download | undefined> {
+async function downloadUnlessSpared(
+  job: RestoreJob,
+  volume: Restoring,
+  context: RestoreContext,
+): Promise<Download | undefined> {
   const { view, clock } = context
   const { spares } = volume.restore
   try {
@@ -155,7 +159,9 @@ async function download(
     sizeBytes,
     id: downloadId(id, restore),
     generation: DOWNLOAD_GENERATION,
-    ...(isFolder(spec.Name) ? { folder: spec.Name, ...(restore.isFile && { isFile: true }), ...(room.spares && { spares: room.spares }) } : room),
+    ...(isFolder(spec.Name)
+      ? { folder: spec.Name, ...(restore.isFile && { isFile: true }), ...(room.spares && { spares: room.spares }) }
+      : room),
   }
   const attempt = (more: { readonly isPartial?: true }): Promise<Download> =>
     new BackupCommands(commands, toNodeId, signal).download({ ...fields, ...more }, ({ bytes, percent }) =>

@@ -65,7 +65,10 @@ export async function recover(options: RecoverOptions): Promise<RecoveredJson> {
   if (earlier && requireRepository(earlier).access.id !== id) throw inCluster()
   const before = earlier ? undefined : await server.engine.docker(signal).listVolumes().catch(unlessRefused)
   const { failedImages, folderNotices } = earlier
-    ? { failedImages: await loadImages(options, repository, await lackingImages(options, earlier), () => {}), folderNotices: [] }
+    ? {
+        failedImages: await loadImages(options, repository, await lackingImages(options, earlier), () => {}),
+        folderNotices: [],
+      }
     : await createCluster(options, repository)
   const { view, nodeId } = requireManager(state())
   // Which volumes and services fit this node depends on its host name, which its worker reports a moment after the start.
@@ -114,11 +117,16 @@ async function leftoverFolderNotices(objects: readonly StoreObject[]): Promise<r
   }
   const notice = (names: ReadonlySet<string>, result: string): readonly string[] =>
     names.size > 0
-      ? [`This machine already has files at ${someOf([...names].sort(), MAX_NAMED_VOLUMES)}. ${result}: \`swarmctl status\` has the commands to choose.`]
+      ? [
+          `This machine already has files at ${someOf([...names].sort(), MAX_NAMED_VOLUMES)}. ${result}: \`swarmctl status\` has the commands to choose.`,
+        ]
       : []
   return [
     ...notice(paths.replaceable, 'The backup takes their place, and they are kept as PATH.replaced-TIME'),
-    ...notice(paths.fixed, "They stay, because they are on a disk that is mounted there or may be the system's, and a replica that needs them waits"),
+    ...notice(
+      paths.fixed,
+      "They stay, because they are on a disk that is mounted there or may be the system's, and a replica that needs them waits",
+    ),
   ]
 }
 
@@ -142,7 +150,10 @@ function inCluster(): CodedError {
 }
 
 /** Returns a text for each image that it could not load, and those about the folders that this machine has already. */
-async function createCluster(options: RecoverOptions, repository: KnownRepository): Promise<Record<'failedImages' | 'folderNotices', readonly string[]>> {
+async function createCluster(
+  options: RecoverOptions,
+  repository: KnownRepository,
+): Promise<Record<'failedImages' | 'folderNotices', readonly string[]>> {
   const { server, node, oldPassword, isRehearsal, say, signal } = options
   const { cluster, events, clock, random } = server
   const restic = cluster.restic()
