@@ -360,6 +360,8 @@ export interface NodeDescription {
   readonly FolderCopies?: Readonly<Record<string, string>>
   /** The folders whose disks are missing; undefined if there are none. The other fields say that they have contents. */
   readonly MissingDisks?: readonly string[]
+  /** Where those disks belong, unless another one is mounted there; undefined if there are none. */
+  readonly BareMountPoints?: readonly string[]
   readonly RemovedVolumes?: readonly RemovedVolume[]
   /** undefined if there are none */
   readonly ComposeWriters?: readonly ComposeWriter[]

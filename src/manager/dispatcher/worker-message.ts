@@ -82,9 +82,11 @@ function withBindSources(description: Fields): Fields {
 }
 
 function withMissingDisks(description: Fields): Fields {
-  if (description.MissingDisks === undefined) return description
-  const path = (one: unknown): string => text(one, 'MissingDisks').slice(0, MAX_BIND_SOURCE_LENGTH)
-  return { ...description, MissingDisks: list(description.MissingDisks, 'MissingDisks', MAX_BIND_SOURCES, path) }
+  const lists = ['MissingDisks', 'BareMountPoints'].flatMap((name) => {
+    const path = (one: unknown): string => text(one, name).slice(0, MAX_BIND_SOURCE_LENGTH)
+    return description[name] === undefined ? [] : [[name, list(description[name], name, MAX_BIND_SOURCES, path)]]
+  })
+  return { ...description, ...Object.fromEntries(lists) }
 }
 
 function withDigests(description: Fields, name: string): Fields {

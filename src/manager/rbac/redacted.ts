@@ -122,6 +122,7 @@ function node(stored: Node): Node {
     StoppedFolders: _records,
     FolderCopies: _copies,
     MissingDisks: _missing,
+    BareMountPoints: _points,
     RemovedVolumes: _names,
     ComposeWriters: _writers,
     Proxy: _everyonesRoutes,

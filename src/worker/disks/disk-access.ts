@@ -6,6 +6,8 @@ export interface FileSystem {
   readonly id: string
   /** for users, such as `/dev/sdb1 (ext4, UUID=…) at /srv` */
   readonly name: string
+  /** where it is mounted */
+  readonly point?: string
   /** A `volatile` file system is new and empty after each boot. */
   readonly kind: 'local' | 'network' | 'volatile'
 }

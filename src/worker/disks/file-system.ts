@@ -21,6 +21,7 @@ export function fileSystemOf(mount: Mount, uuid: string): FileSystem {
   return {
     id: JSON.stringify([type, root, ...which]),
     name: `${source}${root === '/' ? '' : `[${root}]`} (${type}${uuid && `, UUID=${uuid}`}) at ${point}`,
+    point,
     kind: isVolatile ? 'volatile' : isNetworkType(type) ? 'network' : 'local',
   }
 }

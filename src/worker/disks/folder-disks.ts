@@ -31,7 +31,10 @@ export interface AbsentFolder {
   readonly isMissing: boolean
 }
 
-type Sources = Pick<NodeDescription, 'BindSources' | 'BindContents' | 'LargeFolders' | 'MissingDisks'>
+type Sources = Pick<
+  NodeDescription,
+  'BindSources' | 'BindContents' | 'LargeFolders' | 'MissingDisks' | 'BareMountPoints'
+>
 
 const DESCRIBE_WITHIN_MS = 1_000
 /** A file system that hangs, or a full disk, holds a start or a command up only this long. */
@@ -43,8 +46,8 @@ export class FolderDisks {
   #waits: DiskWaits | undefined
   /** whether the last look has found the data, for each of `#folders` that has had a look */
   readonly #isPresent = new Map<string, boolean>()
-  /** the id of the file system that the last look has found in place of a missing one */
-  readonly #foundInstead = new Map<string, string>()
+  /** the file system that the last look has found in place of a missing one */
+  readonly #foundInstead = new Map<string, FileSystem>()
   readonly #looks = new Map<string, Promise<void>>()
   readonly #writes = new Mutex()
   #hasUnsaved = false
@@ -115,7 +118,7 @@ export class FolderDisks {
   /** Call this when the task is about to write. What it writes without a disk must not end the wait of other tasks. */
   beginWriting(task: Task): void {
     for (const path of this.#waits ? this.#recordsAround(dataFolders(task).map((one) => one.path)) : []) {
-      const standInId = this.#foundInstead.get(path)
+      const standInId = this.#foundInstead.get(path)?.id
       if (standInId === undefined) continue
       this.#folders.set(path, { ...this.#folders.get(path)!, standInId })
       this.#hasUnsaved = true
@@ -155,7 +158,21 @@ export class FolderDisks {
       delete LargeFolders[path]
     }
     const MissingDisks = this.#recordsAround(paths).filter((path) => this.#isPresent.get(path) === false)
-    return { ...found, BindSources, BindContents, LargeFolders, ...(MissingDisks.length > 0 && { MissingDisks }) }
+    const BareMountPoints = [...new Set(MissingDisks.flatMap((path) => this.#barePointOf(path) ?? []))]
+    return {
+      ...found,
+      BindSources,
+      BindContents,
+      LargeFolders,
+      ...(MissingDisks.length > 0 && { MissingDisks }),
+      ...(BareMountPoints.length > 0 && { BareMountPoints }),
+    }
+  }
+
+  /** Where the folder's missing disk belongs; undefined if another one is mounted there, or if the look has failed. */
+  #barePointOf(path: string): string | undefined {
+    const [point, instead] = [this.#folders.get(path)?.point, this.#foundInstead.get(path)?.point]
+    return point && instead && !isWithin(instead, point) ? point : undefined
   }
 
   #recordsAround(paths: readonly string[]): readonly string[] {
@@ -178,7 +195,7 @@ export class FolderDisks {
     const wasPresent = this.#isPresent.get(path)
     this.#foundInstead.delete(path)
     if (found === 'failing' || isElsewhere(found, before)) {
-      if (before && found !== 'failing') this.#foundInstead.set(path, found.fileSystem.id)
+      if (before && found !== 'failing') this.#foundInstead.set(path, found.fileSystem)
       if (!before || wasPresent === false) return
       this.#isPresent.set(path, false)
       log.warn({ path, fileSystem: before.name }, 'the disk of a folder is missing')
@@ -194,7 +211,8 @@ export class FolderDisks {
 
   #put(path: string, fileSystem: FileSystem): void {
     const before = this.#folders.get(path)
-    this.#hasUnsaved ||= before?.id !== fileSystem.id || before.name !== fileSystem.name
+    this.#hasUnsaved ||=
+      before?.id !== fileSystem.id || before.name !== fileSystem.name || before.point !== fileSystem.point
     // Each look moves the record to the end, so the limit drops the folder that has been out of use for longest.
     this.#folders.delete(path)
     this.#folders.set(path, { ...before, ...fileSystem })

@@ -104,7 +104,8 @@ export class SimulatedFolders {
       lookAt: async (path) => {
         const on = this.#fileSystemOf(path)
         const id = on === this.#server ? 'server' : on === this.#disk ? 'disk' : 'root'
-        const fileSystem = { id, name: id, kind: on === this.#server ? 'network' : 'local' } as const
+        const point = on === this.#server ? FILE_SERVER : on === this.#disk ? MOUNT_POINT : '/'
+        const fileSystem = { id, name: id, point, kind: on === this.#server ? 'network' : 'local' } as const
         return { hasData: Boolean(this.at(path)?.length), fileSystem }
       },
       read: async () => this.#noted,

@@ -8,6 +8,7 @@ import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
+import { bareMountText } from '../../tasks/bare-mount-point.ts'
 import { isForeignFolder } from '../../tasks/stored-folders.ts'
 import { nodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
 import type { VolumeGroup } from '../records/volume-users.ts'
@@ -36,6 +37,8 @@ export function folderObstacle(view: StoreView, group: VolumeGroup, toNodeId: st
     const obstacle = nodeObstacle(view, folders, nodeId)
     if (obstacle) return `node ${nodeName(view, nodeId)} ${obstacle}`
   }
+  const bare = folders.map(({ spec }) => bareMountText(view.get('node', toNodeId), spec.Name)).find(Boolean)
+  if (bare) return `node ${nodeName(view, toNodeId)} ${bare}`
   const taken = takenText(view, group, toNodeId)
   return taken ? `node ${nodeName(view, toNodeId)} cannot take it: ${taken}` : newcomerText(view, group)
 }

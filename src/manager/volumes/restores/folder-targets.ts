@@ -8,6 +8,7 @@ import { mayBeOfMachine } from '../../../api/mounts/machine-folders.ts'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
+import { bareMountText } from '../../tasks/bare-mount-point.ts'
 import { folderObstacle } from '../../tasks/stored-folders.ts'
 import { type Restoring, replacedName } from './restores.ts'
 
@@ -22,11 +23,17 @@ export function formOf({ isFile, isLinked }: VolumeSubject): Pick<VolumeRestore,
 }
 
 /** Why the node cannot put the snapshot at this path; empty if it can, and for a volume. */
-export function pathObstacle(node: Node | undefined, name: string, { isFile, spares }: Pick<VolumeRestore, 'isFile' | 'spares'>): string {
+export function pathObstacle(
+  node: Node | undefined,
+  name: string,
+  { isFile, spares }: Pick<VolumeRestore, 'isFile' | 'spares'>,
+): string {
   const isOld = (node?.olderLevel ?? Infinity) < LEVELS.folderBackups
   if (isOld && isFile) return 'it is too old to restore a single file'
   if (isOld && spares === 'system' && mayBeOfMachine(name)) return `it is too old to keep its own files at ${name}`
-  return folderObstacle(node, name)
+  // The restore of the very folder whose disk is missing is a way to go on without that disk.
+  const bare = lacksDisk(node, name) ? '' : bareMountText(node, name)
+  return bare ? `it ${bare}` : folderObstacle(node, name)
 }
 
 /** The outermost of the other folders that has this one in it; undefined if there is none. */
