@@ -9,6 +9,7 @@ import { errorMessage } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { createService, removeService } from '../../src/manager/control/services/services.ts'
 import { moveFolder } from '../../src/manager/control/volumes/move-folder.ts'
+import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
 import { moveVolume, stopMove } from '../../src/manager/control/volumes/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
@@ -74,6 +75,20 @@ async function start(...specs: readonly ServiceSpec[]) {
     deploy,
     setAvailability,
     move: (path = WIKI, to = 'n2') => command(moveFolder(cluster.maintenance(), `n1/${path}`, to)),
+    /** Stops the services' tasks, or starts one of each. */
+    scale: async (Replicas: number, ...names: readonly string[]) => {
+      for (const name of names) {
+        const old = store.byName('service', name)!
+        const spec = { ...old.spec, Mode: { Replicated: { Replicas } } }
+        await command(cluster.request().proposer.propose([updateTo({ ...old, spec })]))
+      }
+      await settle()
+    },
+    copy: (...paths: readonly string[]) => {
+      for (const path of paths) n2.folders.set(path, n1.folders.at(path))
+      return settle()
+    },
+    use: (path = WIKI) => command(useVolume(cluster.maintenance(), `n2/${path}`)),
     record: (): Volume => store.volumesNamed(WIKI)[0]!,
     moving: () =>
       store
@@ -227,6 +242,78 @@ t.test('what cannot work is refused before any change', async (t) => {
   )
   t.match(await move(), 'the move of a folder needs feature level 18')
   t.same([moving(), namesOn(n1), namesOn(n2)], [[], [WIKI], []])
+})
+
+t.test('no folder goes into the mount point of a missing disk', async (t) => {
+  const [own, other] = ['/mnt/disk/wiki', '/mnt/disk/other']
+  const { n2, move, use, copy, scale, deploy, settle } = await start(service('wiki', own))
+  await deploy(service('other', other, { TaskTemplate: { Placement: { Constraints: ['node.id==n2'] } } }))
+  await settle()
+  await scale(0, 'wiki', 'other')
+  n2.folders.unmount()
+  await settle()
+  const refusal = `lacks the disk at /mnt/disk, which would hide these files: mount it first, or give up its data with \`swarmctl volume rm --force n2/${other}\``
+  t.match(await move(own), refusal)
+  await copy(own)
+  t.match(await use(own), refusal)
+  n2.folders.set(own, undefined)
+  n2.folders.mount()
+  await settle()
+  t.equal(await move(own), '')
+})
+
+for (const isCutOff of [false, true])
+  t.test(`a volume follows its replica to a copy by hand${isCutOff ? ', when its node is back' : ''}`, async (t) => {
+    const { n1, use, copy, scale, settle, places, store } = await start(service('wiki', `${WIKI} index`))
+    await scale(0, 'wiki')
+    await copy(WIKI)
+    if (isCutOff) n1.powerOff()
+    await settle()
+    t.equal(await use(), '')
+    await scale(1, 'wiki')
+    if (isCutOff) {
+      t.equal(places(), '')
+      n1.powerOn()
+    }
+    await settle()
+    t.equal(places(), 'wiki@n2')
+    t.match(store.volumesNamed(WIKI), [{ nodeId: 'n2', slots: [{ isChosen: undefined }] }])
+  })
+
+t.test('a copy by hand must have the folders that a move takes along', async (t) => {
+  const [part, extra] = [`${WIKI}/uploads`, '/srv/extra']
+  const { n2, use, copy, scale, settle, places } = await start(
+    service('wiki', WIKI),
+    service('php', `${part} ${extra}`),
+  )
+  await scale(0, 'wiki')
+  await copy(WIKI)
+  t.match(await use(), 'php still runs')
+  await scale(0, 'php')
+  t.match(await use(), `${part} must go with it, but it does not exist`)
+  await copy(part)
+  t.match(await use(part), `it is a part of n1/${WIKI}: copy all of that, and run \`swarmctl volume use n2/${WIKI}\``)
+  t.match(await use(), `${extra} must go with it, but it does not exist`)
+  n2.folders.set(extra, [{ id: 'outdated', name: extra, wallMs: 0 }])
+  await settle()
+  t.match(await use(), `${extra} must go with it, but it has other files there`)
+  await copy(extra)
+  t.same([await use(), await use(part)], ['', ''])
+  await scale(1, 'wiki', 'php')
+  t.equal(places(), 'php@n2 wiki@n2')
+})
+
+t.test('readers follow a copy by hand, and the answer names those that cannot', async (t) => {
+  const { cluster, clock, copy, scale, places } = await start(
+    service('wiki', WIKI),
+    service('search', `${WIKI}:ro`),
+    service('pinned', `${WIKI}:ro`, { TaskTemplate: { Placement: { Constraints: ['node.id==n1'] } } }),
+  )
+  await scale(0, 'wiki')
+  await copy(WIKI)
+  t.same((await clock.wait(useVolume(cluster.maintenance(), `n2/${WIKI}`), SETTLE_MS)).Staying, ['pinned'])
+  await scale(1, 'wiki')
+  t.equal(places(), 'pinned@n1 search@n2 wiki@n2')
 })
 
 t.test('a service that begins to use a part of the folder ends the move', async (t) => {

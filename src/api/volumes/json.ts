@@ -132,6 +132,8 @@ export interface VolumePruneJson {
 export interface VolumeUseJson {
   readonly Used: readonly string[]
   readonly Replaced: readonly string[]
+  /** the services whose tasks go on using the old folder; undefined if there are none */
+  readonly Staying?: readonly string[]
 }
 
 /** The body of `POST /swarmd/volume-fills`. */

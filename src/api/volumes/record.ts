@@ -145,6 +145,8 @@ export interface VolumeSlot {
    * these, the node has changed. If it fails another, a deployment has ruled it out.
    */
   readonly constraints?: readonly string[]
+  /** Only for the source of a bind mount: set from `volume use` until the slot's task has started on that copy. */
+  readonly isChosen?: true
   /** The replica's host name, and when the cluster has recorded it (RFC 3339). */
   readonly hostname?: DatedHostname
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */

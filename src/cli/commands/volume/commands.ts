@@ -165,12 +165,14 @@ async function prune(context: Context, flags: Flags): Promise<void> {
 
 async function use(context: Context, _flags: Flags, [volume = '']: readonly string[]): Promise<void> {
   const client = await context.client()
-  const { Used, Replaced } = await client.json<VolumeUseJson>('POST', `${volumePath(volume)}/use`)
+  const { Used, Replaced, Staying = [] } = await client.json<VolumeUseJson>('POST', `${volumePath(volume)}/use`)
   const kept =
     Replaced.length > 0
       ? ` The data that ${Replaced.join(' and ')} had until now is kept under another name: see \`${PROGRAM} volume ls\`.`
       : ''
   context.stdout.write(context.pasteable(`Tasks now use ${Used.join(' and ')}.${kept}\n`))
+  if (Staying.length > 0)
+    context.stderr.write(`WARNING: these services cannot follow, and still use the old folder: ${Staying.join(', ')}\n`)
 }
 
 async function dismiss(context: Context, _flags: Flags, [volume = '']: readonly string[]): Promise<void> {

@@ -1,7 +1,6 @@
 // `swarmctl volume use NODE//PATH`: the operator has copied a folder by hand, and the replicas that have their data in it go to that copy.
 // No file changes.
 
-import { EMPTY_FOLDER } from '../../../api/mounts/bind-sources.ts'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Volume } from '../../../api/objects.ts'
 import type { VolumeUseJson } from '../../../api/volumes/json.ts'
@@ -10,14 +9,16 @@ import { CodedError } from '../../../lib/errors.ts'
 import { find } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
-import { folderMark } from '../../tasks/bind-data.ts'
+import { lacksContents } from '../../tasks/bind-data.ts'
 import { isOfDatabase } from '../../tasks/folder-ties.ts'
+import { askToLeave } from '../../tasks/leaving.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { isDown, mayRun } from '../../tasks/slots.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
 import { removed, updated } from '../../volumes/claims/binding.ts'
+import { chosenFolders, copyObstacle, tasksLeftBehind } from '../../volumes/moves/chosen-folders.ts'
 import { nodeName, nodeReference, volumeReference } from '../../volumes/records/volume-texts.ts'
-import { isInService } from '../../volumes/records/volume-users.ts'
+import { isInService, type VolumeGroup } from '../../volumes/records/volume-users.ts'
 import { awaitsChoiceOn } from '../../volumes/restores/found-files.ts'
 import type { ControlContext } from '../context.ts'
 import { beingRestored } from './volumes.ts'
@@ -34,15 +35,27 @@ export async function useFolder(
   const place = placeOf(view, input)
   if (!place) return undefined
   const { nodeId, path } = place
-  const target = (): Node => find(view, 'node', nodeId)
-  if (choice(view, target(), path)) await poll(clock, { ...REPORT, signal }, () => !copyObstacle(target(), path))
+  const planned = choice(view, find(view, 'node', nodeId), path)
+  if (planned) await poll(clock, { ...REPORT, signal }, () => !copyObstacle(view, planned, find(view, 'node', nodeId)))
+  const reference = (one: string): string => `${nodeReference(view, nodeId)}/${one}`
+  let answer: VolumeUseJson = { Used: [reference(path)], Replaced: [] }
   await proposeCurrent(context, (current) => {
     const node = find(current, 'node', nodeId)
-    const [changes, obstacle] = [choice(current, node, path), copyObstacle(node, path)]
-    if (changes && obstacle) throw refused(current, node, path, obstacle)
-    return changes
+    const folders = choice(current, node, path)
+    if (!folders) return undefined
+    const obstacle = copyObstacle(current, folders, node)
+    if (obstacle) throw refused(current, node, path, obstacle)
+    const { following, staying } = tasksLeftBehind(current, folders, node)
+    const Used = [...new Set(folders.map(({ spec }) => reference(pathOfFolder(spec.Name))))]
+    const Staying = [...new Set(staying.map(({ serviceName }) => serviceName))].sort()
+    answer = { Used, Replaced: [], ...(Staying.length > 0 && { Staying }) }
+    const reason = { kind: 'volume', detail: `the folder ${path} is on another node` } as const
+    return [
+      ...folders.flatMap((old) => handOver(current, old, nodeId)),
+      ...following.map((task) => askToLeave(task, reason, clock.wallMs())),
+    ]
   })
-  return { Used: [`${nodeReference(view, nodeId)}/${path}`], Replaced: [] }
+  return answer
 }
 
 /** The copy has no record yet, so `findVolume` does not know it. */
@@ -56,8 +69,8 @@ function placeOf(view: StoreView, input: string): { readonly nodeId: string; rea
     : undefined
 }
 
-/** Gives the claims to the copy; undefined if it has them already. @throws {CodedError} CONFLICT */
-function choice(view: StoreView, node: Node, path: string): Transaction | undefined {
+/** The folders that the copy replaces; undefined if it has their claims already. @throws {CodedError} CONFLICT */
+function choice(view: StoreView, node: Node, path: string): VolumeGroup | undefined {
   const refuse = (reason: string): CodedError => refused(view, node, path, reason)
   const claimed = view
     .list('volume')
@@ -72,23 +85,41 @@ function choice(view: StoreView, node: Node, path: string): Transaction | undefi
     const references = others.map((one) => volumeReference(view, one)).sort()
     throw refuse(`it may be a copy of ${references.join(' or ')}: drain the node that it comes from, and no other`)
   }
-  const here = view.volumeAt(node.id, old.spec.Name)
-  const busy = [old, here].filter((one) => one !== offered).find((one) => one?.move || one?.restore || one?.leftBehind.length)
-  if (busy)
-    throw refuse(busy.restore ? beingRestored(busy) : 'it is being moved: `swarmctl volume move --stop` ends that')
+  const folders = chosenFolders(view, old, node.id)
+  const obstacle = folders.map((folder) => recordObstacle(view, folder, node.id)).find(Boolean)
+  if (obstacle) throw refuse(obstacle)
+  return folders
+}
+
+/** Why the folder's claims cannot go to the node now; empty if they can. */
+function recordObstacle(view: StoreView, old: Volume, nodeId: string): string {
+  const here = view.volumeAt(nodeId, old.spec.Name)
+  const busy = (awaitsChoiceOn(old, nodeId) ? [here] : [old, here]).find(
+    (one) => one?.move || one?.restore || one?.leftBehind.length,
+  )
+  if (busy) return busy.restore ? beingRestored(busy) : 'it is being moved: `swarmctl volume move --stop` ends that'
   const [writer] = writersOf(view, old)
   if (writer)
-    throw refuse(
-      `${writer} still runs on ${volumeReference(view, old)}, so the copy may lack its last writes: scale it to 0, and copy again`,
-    )
+    return `${writer} still runs on ${volumeReference(view, old)}, so the copy may lack its last writes: scale it to 0, and copy again`
   const rival = here?.slots.find((claim) => {
     const service = view.byName('service', claim.service)
     return service && isInService(view, claim) && isOfDatabase(view, slotOf(service, claim.slot), here)
   })
-  if (rival) throw refuse(`the database ${rival.service}.${rival.slot} has its own data there`)
-  const fresh = { hadContents: true, lastMark: undefined, retiredNode: undefined, problem: undefined, restore: undefined }
-  const slots = old.slots.map(({ constraints: _ofOldNode, ...claim }) => claim)
-  if (!here) return [updated(old, { ...fresh, nodeId: node.id, slots, leftBy: undefined, awaits: undefined })]
+  return rival ? `the database ${rival.service}.${rival.slot} has its own data there` : ''
+}
+
+/** Gives the folder's claims to its copy on the node. */
+function handOver(view: StoreView, old: Volume, nodeId: string): Transaction {
+  const here = view.volumeAt(nodeId, old.spec.Name)
+  const fresh = {
+    hadContents: !lacksContents(find(view, 'node', nodeId), pathOfFolder(old.spec.Name)),
+    lastMark: undefined,
+    retiredNode: undefined,
+    problem: undefined,
+    restore: undefined,
+  }
+  const slots = old.slots.map(({ constraints: _ofOldNode, ...claim }) => ({ ...claim, isChosen: true }) as const)
+  if (!here) return [updated(old, { ...fresh, nodeId, slots, leftBy: undefined, awaits: undefined })]
   const leftBy = here.leftBy?.filter((left) => !slots.some((one) => one.service === left.service))
   return [removed(old), updated(here, { ...fresh, slots: [...here.slots, ...slots], leftBy })]
 }
@@ -115,15 +146,6 @@ function writersOf(view: StoreView, { nodeId, spec, slots }: Volume): readonly s
     .filter((task) => mayRun(task) && usesFolder(task, spec.Name))
     .map(({ serviceName }) => serviceName)
     .filter((name) => slots.some(({ service }) => service === name))
-}
-
-/** Why the node has no copy at the path; empty if it may have one. */
-function copyObstacle(node: Node, path: string): string {
-  if (node.status.state !== 'ready') return 'that node does not answer'
-  const { BindSources, MissingDisks } = node.description
-  if (MissingDisks?.includes(path)) return 'its disk is missing'
-  if (BindSources?.[path] === 'missing') return 'it does not exist: copy the data there first'
-  return folderMark(node, path) === EMPTY_FOLDER ? 'it is empty: copy the data there first' : ''
 }
 
 function refused(view: StoreView, { id }: Node, path: string, reason: string): CodedError {

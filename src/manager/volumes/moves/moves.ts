@@ -21,7 +21,7 @@ import { lineageOf, type VolumeGroup } from '../records/volume-users.ts'
 import { NOT_REPLACED, uncovered } from '../survey/found-data.ts'
 
 /** The most tasks that one transaction asks to leave. */
-const MAX_ASKED = 100
+export const MAX_ASKED = 100
 
 export function isFromCopy({ cause }: VolumeMove): boolean {
   return cause === 'failover' || cause === 'recovery'
