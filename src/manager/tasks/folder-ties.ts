@@ -209,13 +209,14 @@ function isRuledOut(view: StoreView, slot: SlotSpec, claim: VolumeSlot, home: No
 }
 
 /** Whether the folder is empty, and has always been. */
-function isUnused(view: StoreView, { record }: FolderClaim): boolean {
-  return !hadContents(record) && !isReplacing(record) && markOf(view, record) === EMPTY_FOLDER
+function isUnused(view: StoreView, { record, claim }: FolderClaim): boolean {
+  return !claim.isChosen && !hadContents(record) && !isReplacing(record) && markOf(view, record) === EMPTY_FOLDER
 }
 
 /** An emptied folder is the same only as another empty one: files at its path on another node may be an outdated copy. */
-function hasSame(view: StoreView, { folder, record }: FolderClaim, node: Node): boolean {
-  return !isReplacing(record) && hasSameFolder(node, { ...folder, path: record.spec.Name }, markOf(view, record))
+function hasSame(view: StoreView, { folder, record, claim }: FolderClaim, node: Node): boolean {
+  if (claim.isChosen || isReplacing(record)) return false
+  return hasSameFolder(node, { ...folder, path: record.spec.Name }, markOf(view, record))
 }
 
 /** Whether the folder's node would tell a disk that is not mounted from a folder that was emptied. */

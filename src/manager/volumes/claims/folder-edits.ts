@@ -37,7 +37,7 @@ export class FolderEdits {
     const database = reportedDirectory(task, path) ?? (isRunning(task) ? undefined : old?.database)
     if (notesDisk && record.hasDatabase && isRunning(task) && !this.#view.get('node', nodeId)?.olderLevel)
       this.change(record, { hadContents: true, hasDatabase: undefined })
-    const isFirstUse = awaitsFirstUse(record) && !record.restore && isLive(task)
+    const isFirstUse = (awaitsFirstUse(record) || old?.isChosen) && !record.restore && isLive(task)
     if (old?.serviceId === serviceId && old.image === image && old.database === database && !isFirstUse) return
     const { hostname } = old ?? record.leftBy?.find((one) => isSame(one, { service, slot })) ?? {}
     const { constraints } = old ?? {}
