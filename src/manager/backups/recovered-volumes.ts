@@ -6,12 +6,11 @@ import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
-import { shellText } from '../../lib/text/shell-text.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { folderMark } from '../tasks/bind-data.ts'
 import { isDefaultFolder, slotsUsing } from '../tasks/default-folders.ts'
-import { nodeName, toSecond } from '../volumes/records/volume-texts.ts'
+import { inlineCommand, nodeName, toSecond } from '../volumes/records/volume-texts.ts'
 import { isKept, tasksMounting, usersOf } from '../volumes/records/volume-users.ts'
 import { formOf } from '../volumes/restores/folder-targets.ts'
 import { withRestore } from '../volumes/restores/restores.ts'
@@ -118,7 +117,7 @@ function missingNotice(
   const fact = `${what} is not restored: its ${takenAt ? `snapshot of ${toSecond(takenAt)}` : 'last snapshot'} is damaged or gone.`
   const other = newestSnapshotOf(volume, [...snapshots.values()])
   if (!other) return `${fact} ${remedy(view, volume)}`
-  return `${fact} The newest one left is from ${toSecond(formatTime(other.timeMs))}: ${command('backup', 'restore', spec.Name, '--at', other.id.slice(0, 8))} takes it.`
+  return `${fact} The newest one left is from ${toSecond(formatTime(other.timeMs))}: ${inlineCommand('backup', 'restore', spec.Name, '--at', other.id.slice(0, 8))} takes it.`
 }
 
 /** @param named the snapshots that the volume's record names, the one for a recovery first */
@@ -165,7 +164,7 @@ function emptyNotices(snapshot: Snapshot & { kind: 'volume' }, { snapshots }: Vo
   if (!earlier) return []
   const had = `that of ${toSecond(formatTime(earlier.timeMs))} has ${bytesSize(earlier.sizeBytes)}`
   return [
-    `The last snapshot of volume ${name} is empty, but ${had}: ${command('backup', 'restore', name, '--at', earlier.id.slice(0, 8))} takes it.`,
+    `The last snapshot of volume ${name} is empty, but ${had}: ${inlineCommand('backup', 'restore', name, '--at', earlier.id.slice(0, 8))} takes it.`,
   ]
 }
 
@@ -176,12 +175,12 @@ function newerNotices(snapshot: Snapshot & { kind: 'volume' }, { snapshots }: Vo
   if (!later.some((one) => one.kind === 'volume' && one.line === snapshot.line)) return []
   const { name } = snapshot
   return [
-    `Volume ${name} has a newer snapshot, from a run that stored no state: ${command('backup', 'restore', name)} takes it.`,
+    `Volume ${name} has a newer snapshot, from a run that stored no state: ${inlineCommand('backup', 'restore', name)} takes it.`,
   ]
 }
 
 function matchingNotice(what: string, name: string, newerId: string): string {
-  return `${what} is not its last one, but fits another volume of its task, whose later backups have failed: ${command('backup', 'restore', name, '--only', '--at', newerId.slice(0, 8))} takes the last one.`
+  return `${what} is not its last one, but fits another volume of its task, whose later backups have failed: ${inlineCommand('backup', 'restore', name, '--only', '--at', newerId.slice(0, 8))} takes the last one.`
 }
 
 function directoryNotices(view: StoreView, volume: Volume): readonly string[] {
@@ -208,13 +207,9 @@ function waitingServices(view: StoreView, volume: Volume): readonly (string | un
 function remedy(view: StoreView, volume: Volume): string {
   const { nodeId, spec } = volume
   const waiting = waitingServices(view, volume)
-  const use = isFolder(spec.Name) ? `, and run ${command('volume', 'use', `NODE/${spec.Name}`)}` : ''
+  const use = isFolder(spec.Name) ? `, and run ${inlineCommand('volume', 'use', `NODE/${spec.Name}`)}` : ''
   if (waiting.length > 0)
-    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it${use}; ${command('volume', 'rm', '--force', `${nodeId}/${spec.Name}`)} ends the wait.`
+    return `${waiting.join(', ')} will wait for it: bring the data to a node if you have it${use}; ${inlineCommand('volume', 'rm', '--force', `${nodeId}/${spec.Name}`)} ends the wait.`
   const others = [...new Set(tasksMounting(view, nodeId, [spec.Name]).map(({ serviceName }) => serviceName))]
   return others.length > 0 ? `${others.join(', ')} will start without the data.` : 'No service uses it.'
-}
-
-function command(...words: readonly string[]): string {
-  return `\`${shellText(['swarmctl', ...words])}\``
 }

@@ -4,10 +4,9 @@ import { hasFeature, LEVELS } from '../../../api/feature-levels.ts'
 import { isMovableFolder } from '../../../api/mounts/movable-folder.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { BINDS_LABEL } from '../../../api/volumes/labels.ts'
-import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isStoredFolder } from '../../tasks/stored-folders.ts'
-import { volumeReference } from '../records/volume-texts.ts'
+import { inlineCommand, volumeReference } from '../records/volume-texts.ts'
 import { usersOf } from '../records/volume-users.ts'
 
 /** A clause for each way, those that keep the data first. The folder's node is up. */
@@ -17,23 +16,19 @@ export function folderWays(view: StoreView, folder: Volume): readonly string[] {
   const canMove =
     hasFeature(view.cluster(), 'folderMoves') && level >= LEVELS.folderMoves && isMovableFolder(folder.spec.Name)
   return [
-    ...(canMove ? [`${command('volume', 'move', reference, 'NODE')} moves the directory`] : []),
+    ...(canMove ? [`${inlineCommand('volume', 'move', reference, 'NODE')} moves the directory`] : []),
     copyWay(folder),
-    `${command('volume', 'rm', '--force', reference)} starts without the data, and deletes no file`,
+    `${inlineCommand('volume', 'rm', '--force', reference)} starts without the data, and deletes no file`,
     ...labelWay(view, folder),
   ]
 }
 
 export function copyWay({ spec }: Volume): string {
-  return `if you have copied it to another node, ${command('volume', 'use', `NODE/${spec.Name}`)} starts on that copy`
+  return `if you have copied it to another node, ${inlineCommand('volume', 'use', `NODE/${spec.Name}`)} starts on that copy`
 }
 
 /** The label does not untie a folder that another label has backed up. */
 function labelWay(view: StoreView, folder: Volume): readonly string[] {
   if (usersOf(view, folder).length === 0 || isStoredFolder(view, folder)) return []
   return [`if the data does not matter, give the service the label ${BINDS_LABEL}=anywhere`]
-}
-
-function command(...words: readonly string[]): string {
-  return `\`${shellText(['swarmctl', ...words])}\``
 }

@@ -6,24 +6,23 @@ import { EMPTY_FOLDER, overlaps } from '../../../api/mounts/bind-sources.ts'
 import { isMovableFolder } from '../../../api/mounts/movable-folder.ts'
 import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
-import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { bareMountText } from '../../tasks/bare-mount-point.ts'
 import { isForeignFolder } from '../../tasks/stored-folders.ts'
-import { nodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
+import { inlineCommand, nodeName, nodeReference, volumeReference } from '../records/volume-texts.ts'
 import type { VolumeGroup } from '../records/volume-users.ts'
 import { foldersOf, outermostFolders, overlapping, readersAbove, sharingFiles, tasksOnGroup } from './moving-folders.ts'
 
 /** Why nothing but a command that names the folder moves a group that has one. Programs of the host may use it. */
 export function namedOnlyText(view: StoreView, folder: Volume, toNodeId?: string): string {
   const node = toNodeId === undefined ? 'NODE' : nodeReference(view, toNodeId)
-  return `${folder.spec.Name} is a folder of its host, and moves only with ${volumeCommand('move', volumeReference(view, folder), node)}`
+  return `${folder.spec.Name} is a folder of its host, and moves only with ${inlineCommand('volume', 'move', volumeReference(view, folder), node)}`
 }
 
 /** What to do about a folder that no move can take. */
 export function byHandText(view: StoreView, folders: readonly Volume[], toNodeId: string): string {
   const names = folders.map(({ spec }) => spec.Name)
-  const uses = names.map((name) => volumeCommand('use', `${nodeReference(view, toNodeId)}/${name}`))
+  const uses = names.map((name) => inlineCommand('volume', 'use', `${nodeReference(view, toNodeId)}/${name}`))
   return `To move it by hand, stop its services, copy ${names.join(' and ')} to node ${nodeName(view, toNodeId)} with \`rsync -aHAX --numeric-ids\`, run ${uses.join(' and ')}, and start them again`
 }
 
@@ -86,13 +85,8 @@ function takenText(view: StoreView, group: VolumeGroup, toNodeId: string): strin
         ({ service, slot }) => !claims.some((own) => own.service === service && own.slot === slot),
       )
       if (claim)
-        return `its ${other.spec.Name} has the data of ${claim.service}.${claim.slot}; ${volumeCommand('rm', '--force', volumeReference(view, other))} forgets that, and deletes no file`
+        return `its ${other.spec.Name} has the data of ${claim.service}.${claim.slot}; ${inlineCommand('volume', 'rm', '--force', volumeReference(view, other))} forgets that, and deletes no file`
     }
   }
   return ''
-}
-
-/** A path may have spaces. */
-function volumeCommand(...words: readonly string[]): string {
-  return `\`${shellText(['swarmctl', 'volume', ...words])}\``
 }

@@ -4,6 +4,7 @@ import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { VolumeRecovery } from '../../../api/volumes/record.ts'
 import { humanDuration } from '../../../lib/go-text/units.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { StoreView } from '../../store/types.ts'
 import { lineageOf } from './volume-users.ts'
@@ -75,4 +76,9 @@ export function lostSeconds({ takenAt, lostAt }: VolumeRecovery): number {
 export function recoveryText(name: string, recovery: VolumeRecovery): string {
   const { fromHostname, takenAt } = recovery
   return `runs on a copy ${lostSeconds(recovery)}s old: the volume ${name} on node ${fromHostname} was lost, with all writes after ${toSecond(takenAt)}`
+}
+
+/** A command of swarmctl within a sentence. A folder's path may have spaces. */
+export function inlineCommand(...words: readonly string[]): string {
+  return `\`${shellText(['swarmctl', ...words])}\``
 }

@@ -4,12 +4,11 @@ import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { VolumeProblem } from '../../../api/volumes/record.ts'
-import { shellText } from '../../../lib/text/shell-text.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import { isDefaultFolder, slotsUsing } from '../../tasks/default-folders.ts'
 import { updated } from '../claims/binding.ts'
-import { nodeName, nodeReference } from '../records/volume-texts.ts'
+import { inlineCommand, nodeName, nodeReference } from '../records/volume-texts.ts'
 import { isLost } from '../records/volume-users.ts'
 import { failRestore, type Restoring } from './restores.ts'
 
@@ -41,10 +40,10 @@ export function keepFoundFiles(view: StoreView, volume: Restoring, reason: strin
     at: formatTime(nowMs),
   })
   if ((volume.slots.length > 0 && !isDispensable(view, volume)) || view.volumeAt(nodeId, volume.spec.Name)) {
-    const choice = `${command('volume', 'use', reference)} starts on them; if you move them away, the backup takes their place`
+    const choice = `${inlineCommand('volume', 'use', reference)} starts on them; if you move them away, the backup takes their place`
     return failRestore(view, volume, problem(choice), false, nowMs)
   }
-  const restore = command('backup', 'restore', reference, '--only', '--at', snapshotId.slice(0, 8))
+  const restore = inlineCommand('backup', 'restore', reference, '--only', '--at', snapshotId.slice(0, 8))
   const choice = `its service starts on them; ${restore} takes the backup instead, but fills a mounted disk only if it is empty`
   return [updated(volume, { nodeId, restore: undefined, move: undefined, problem: problem(choice) })]
 }
@@ -52,8 +51,4 @@ export function keepFoundFiles(view: StoreView, volume: Restoring, reason: strin
 /** Whether a recovery has failed to bring the folder to the node, so that the user may choose the files there instead. */
 export function awaitsChoiceOn({ restore, problem, move }: Volume, nodeId: string): boolean {
   return restore?.spares !== undefined && restore.toNodeId === nodeId && !move && problem?.action === 'restore'
-}
-
-function command(...words: readonly string[]): string {
-  return `\`${shellText(['swarmctl', ...words])}\``
 }
