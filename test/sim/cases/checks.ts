@@ -378,7 +378,7 @@ const AVAILABILITY = {
 } as const satisfies Record<string, Check>
 
 const RESTARTS = {
-  /** A container stops only if a command asks for that, or if a cut has left two in its place. Of several plain replicas, the first stays. */
+  /** A container stops only if a command asks for that, if a cut has left two in its place, or if it borrows a folder while its own is back. Of several plain replicas, the first stays. */
   'no-needless-stop': {
     at: 'stop',
     marginMs: 0,
@@ -386,7 +386,9 @@ const RESTARTS = {
       const isPlain = one.service.replicas !== 1 && !has(one.service, 'volume', 'bind', 'pod')
       const mayGiveWay =
         one.hasRival && !(isPlain && !earlier(one).some(({ hasRival }) => hasRival) && one.hasServed && !one.hasFailed)
-      return one.answers && !isAsked(one) && !mayGiveWay && 'is stopped without a reason'
+      const home = earlier(one)[0]?.machine
+      const mayReturn = has(one.service, 'bind') && home !== undefined && home !== one.machine && home.isConnected
+      return one.answers && !isAsked(one) && !mayGiveWay && !mayReturn && 'is stopped without a reason'
     },
   },
 

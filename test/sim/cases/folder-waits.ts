@@ -170,8 +170,18 @@ function remedyOf(world: FolderWorld, task: Task, line: string): Remedy | undefi
   const { node, name, reference } = place
   if (line.startsWith('volume use')) return () => world.use(node, name)
   if (line.startsWith('volume move')) {
-    const to = /^NODE2?$/.test(last) ? roomFor(world, task).find((one) => one !== node)?.name : last
-    return to ? () => world.move(node, name, to) : undefined
+    const others = roomFor(world, task).filter((one) => one !== node)
+    const targets = /^NODE2?$/.test(last) ? others.map((one) => one.name) : [last]
+    if (targets.length === 0) return undefined
+    // An operator whose move is refused for one node tries the next.
+    return async () => {
+      let refusal = ''
+      for (const to of targets) {
+        refusal = await world.move(node, name, to)
+        if (!refusal) break
+      }
+      return refusal
+    }
   }
   if (line.startsWith('volume rm --force'))
     return async () => {
