@@ -10,13 +10,14 @@ import { silentLog } from '../../src/lib/log.ts'
 import { createService, removeService } from '../../src/manager/control/services/services.ts'
 import { moveFolder } from '../../src/manager/control/volumes/move-folder.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
+import { removeVolume } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { moveVolume, stopMove } from '../../src/manager/control/volumes/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { BoundedClock } from '../sim/cases/bounded-clock.ts'
 import { CaseCluster } from '../sim/cases/case-cluster.ts'
 import type { CaseNode } from '../sim/cases/case-node.ts'
-import { changeNode, rebalance } from '../sim/cases/perform.ts'
+import { changeNode, changeService, rebalance } from '../sim/cases/perform.ts'
 
 const WIKI = '/srv/wiki'
 const SETTLE_MS = 40_000
@@ -174,6 +175,42 @@ t.test('a reader of a parent follows once the target has that parent', async (t)
   t.equal(await move(`${WIKI}/uploads`), '')
   await settle()
   t.equal(places(), 'php@n2 web@n2')
+})
+
+t.test('a reader on the target starts once more, when the folder is there', async (t) => {
+  const free = { Labels: { 'io.swarmctl.binds': 'anywhere' } }
+  const { store, deploy, move, settle, setAvailability, places } = await start(service('wiki', WIKI, free))
+  await setAvailability('n3', 'pause')
+  await deploy(service('search', `${WIKI}:ro`, free))
+  await settle()
+  t.equal(places(), 'search@n2 wiki@n1')
+  t.equal(await move(), '')
+  await settle()
+  t.same([places(), store.tasksOfService(store.byName('service', 'search')!.id).length], ['search@n2 wiki@n2', 2])
+})
+
+t.test('a folder that is given up stays so, although its last task still runs', async (t) => {
+  const spec = service('wiki', WIKI, { Labels: { 'io.swarmctl.backup.binds': 'true' } })
+  const { cluster, store, command, settle, places } = await start(spec)
+  const TaskTemplate = { ...spec.TaskTemplate, Placement: { Constraints: ['node.id==n2'] } }
+  await command(changeService(cluster, 'wiki', () => ({ ...spec, TaskTemplate })))
+  await settle()
+  t.equal(places(), 'wiki@n1')
+  t.equal(await command(removeVolume(cluster.maintenance(), `n1/${WIKI}`, true)), '')
+  await settle()
+  t.same([places(), store.volumesNamed(WIKI).map(({ nodeId }) => nodeId)], ['wiki@n2', ['n2']])
+})
+
+t.test('a wait offers no move of a folder whose disk is missing', async (t) => {
+  const { store, n1, scale, settle, setAvailability } = await start(service('wiki', '/mnt/disk/wiki'))
+  await scale(0, 'wiki')
+  n1.folders.unmount()
+  await setAvailability('n1', 'drain')
+  await scale(1, 'wiki')
+  await settle()
+  const { error } = store.list('task').find(({ nodeId }) => nodeId === '')!.status
+  t.match(error, 'the directory cannot move, because its node lacks the disk of /mnt/disk/wiki: mount it first')
+  t.notMatch(error, 'volume move')
 })
 
 t.test('no drain, rebalancing, gathering or move of a volume takes a folder or its volume', async (t) => {

@@ -132,7 +132,9 @@ export class PlacementPass {
     const avoidsEmpty = group.some((task) => filledSourcePreference(this.#view, task).length > 0)
     const hasBindData = avoidsEmpty || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
     const hasFormerNode = formerNodePreference(first).length > 0
-    if (isInPod || hasBindData || hasFormerNode || this.#volumes.trackedMounts(this.#view, first).length > 0) {
+    const hasFilter = (task: Task): boolean => this.#volumes.volumeFilter(this.#view, task, []) !== undefined
+    const isBound = Boolean(first.spec.ContainerSpec?.Mounts?.length) && group.some(hasFilter)
+    if (isInPod || hasBindData || hasFormerNode || isBound) {
       const replacing = [...groupBy(tasks.filter(isLive), ({ slot }) => slot).values()]
         .filter(({ length }) => length > 1)
         .flat()

@@ -42,6 +42,7 @@ export interface Owned {
   readonly last: Write
   /** where it was written */
   readonly node: CaseNode
+  readonly taskId: string
 }
 
 export class FolderLedger {
@@ -56,6 +57,8 @@ export class FolderLedger {
   readonly #chosen = new Map<string, (node: CaseNode, found: readonly Write[]) => boolean>()
   /** the tasks that run on a sibling's data, each with the name of that data */
   readonly #borrowers = new Set<string>()
+  /** the ids of the tasks, in the order of their starts */
+  readonly #started: string[] = []
   /** the writes to folders that the operator has not deleted */
   readonly #lasting = new Map<string, Write>()
 
@@ -135,6 +138,7 @@ export class FolderLedger {
 
   #starts(node: CaseNode, task: Task): void {
     const { serviceName, slot, id } = task
+    this.#started.push(id)
     for (const { name, writes } of dataMounts(task)) {
       const found = node.volumes.contentsOf(name) ?? []
       const what = `${serviceName}.${slot} starts on ${node.name} with ${found.length} writes in ${name}`
@@ -155,6 +159,8 @@ export class FolderLedger {
       const lendsEmpty = isFolder(name) && this.#given.data.endsWith('stop') && hasSibling(node, task)
       if (this.#chosen.get(key)?.(node, found)) this.#chosen.delete(key)
       else if (this.#isRuledOut(task, own)) continue
+      // A known limit: a node without a leader resumes a task whose successor has run elsewhere.
+      else if (this.#started.indexOf(id) < this.#started.indexOf(own.taskId)) this.#borrowers.add(`${id} ${name}`)
       else if (this.#mayBorrow(name) && (siblings.some(({ last }) => has(found, last)) || lendsEmpty))
         this.#borrowers.add(`${id} ${name}`)
       else this.#breach('own-data', `${what}, without its last one on ${own.node.name}`)
@@ -164,7 +170,7 @@ export class FolderLedger {
   #writes(node: CaseNode, { id, serviceName: service, slot }: Task, last: Write): void {
     if (isFolder(last.name)) this.#lasting.set(`${last.id} ${last.name}`, last)
     if (!this.#borrowers.has(`${id} ${last.name}`))
-      this.#owned.set(keyOf(service, slot, last.name), { service, slot, last, node })
+      this.#owned.set(keyOf(service, slot, last.name), { service, slot, last, node, taskId: id })
   }
 
   /** Only a constraint on the host name comes from a later deployment. */

@@ -1,22 +1,25 @@
 // The commands with which a replica goes on without the node of its folder. Pure.
 
-import { hasFeature, LEVELS } from '../../../api/feature-levels.ts'
+import { hasFeature } from '../../../api/feature-levels.ts'
 import { isMovableFolder } from '../../../api/mounts/movable-folder.ts'
 import type { Volume } from '../../../api/objects.ts'
 import { BINDS_LABEL } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isStoredFolder } from '../../tasks/stored-folders.ts'
+import { folderNodeObstacle } from '../moves/folder-obstacles.ts'
 import { inlineCommand, volumeReference } from '../records/volume-texts.ts'
 import { usersOf } from '../records/volume-users.ts'
 
 /** A clause for each way, those that keep the data first. The folder's node is up. */
 export function folderWays(view: StoreView, folder: Volume): readonly string[] {
   const reference = volumeReference(view, folder)
-  const level = view.get('node', folder.nodeId)?.olderLevel ?? Infinity
-  const canMove =
-    hasFeature(view.cluster(), 'folderMoves') && level >= LEVELS.folderMoves && isMovableFolder(folder.spec.Name)
+  const isMovable = hasFeature(view.cluster(), 'folderMoves') && isMovableFolder(folder.spec.Name)
+  const obstacle = folderNodeObstacle(view, [folder], folder.nodeId)
+  const move = obstacle
+    ? `the directory cannot move, because its node ${obstacle}`
+    : `${inlineCommand('volume', 'move', reference, 'NODE')} moves the directory`
   return [
-    ...(canMove ? [`${inlineCommand('volume', 'move', reference, 'NODE')} moves the directory`] : []),
+    ...(isMovable ? [move] : []),
     copyWay(folder),
     `${inlineCommand('volume', 'rm', '--force', reference)} starts without the data, and deletes no file`,
     ...labelWay(view, folder),

@@ -32,7 +32,7 @@ import {
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { isRefused } from '../../tasks/refused-node.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
-import { hasEnded, isDown, isLive, isReadyAndActive, isRunning } from '../../tasks/slots.ts'
+import { hasEnded, isDown, isLive, isReadyAndActive, isRunning, newest } from '../../tasks/slots.ts'
 import { storedFolders } from '../../tasks/stored-folders.ts'
 import { mountedNames, volumeOfSlot } from '../records/volume-users.ts'
 import { stackOf } from './binding.ts'
@@ -205,10 +205,12 @@ function recordBackedUp(view: StoreView, edits: FolderEdits, service: Service, t
   const node = view.get('node', task.nodeId)
   const mounted = mountedNames(task).map(({ name }) => name)
   const isReplica = !isGlobal(service.spec)
+  // The operator may have given the folder up to let that successor start elsewhere.
+  const hasSuccessor = newest(view.tasksOfSlot(service.id, task.slot))?.id !== task.id
   for (const name of isReplica ? storedFolders(service, task.slot) : backedUpFolders(view, service, task.slot)) {
     if (isDown(node) || isSharedPath(node, pathOfFolder(name)) || !mounted.includes(name)) continue
     if (!isReplica) edits.visit(task, name)
-    else if (!volumeOfSlot(view, task, name)) edits.claim(task, name)
+    else if (!volumeOfSlot(view, task, name) && !hasSuccessor) edits.claim(task, name)
   }
 }
 

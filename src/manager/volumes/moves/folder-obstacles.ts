@@ -33,7 +33,7 @@ export function folderObstacle(view: StoreView, group: VolumeGroup, toNodeId: st
   const system = folders.find(({ spec }) => !isMovableFolder(spec.Name))
   if (system) return `${system.spec.Name} belongs to the system of its host, or its name is too long`
   for (const nodeId of [group[0].nodeId, toNodeId]) {
-    const obstacle = nodeObstacle(view, folders, nodeId)
+    const obstacle = folderNodeObstacle(view, folders, nodeId)
     if (obstacle) return `node ${nodeName(view, nodeId)} ${obstacle}`
   }
   const bare = folders.map(({ spec }) => bareMountText(view.get('node', toNodeId), spec.Name)).find(Boolean)
@@ -61,7 +61,8 @@ export function parentObstacle(view: StoreView, group: VolumeGroup, toNodeId: st
   return `${task.serviceName} reads it as a part of ${parent}, which node ${nodeName(view, toNodeId)} lacks: copy the rest of that folder there first`
 }
 
-function nodeObstacle(view: StoreView, folders: readonly Volume[], nodeId: string): string {
+/** Why the node can neither send nor receive the folders, as a predicate; empty if it can. */
+export function folderNodeObstacle(view: StoreView, folders: readonly Volume[], nodeId: string): string {
   const node = view.get('node', nodeId)
   if (!node) return ''
   if ((node.olderLevel ?? Infinity) < LEVELS.folderMoves) return 'cannot move folders: upgrade its swarmd'
