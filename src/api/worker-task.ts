@@ -19,6 +19,8 @@ export interface AssignmentMarks {
   readonly hasWaitingSuccessor?: true
   /** If the task is a database server with its directory in a `VOLUME` of its image, it gets a named volume there. Set until it runs. */
   readonly keepsDatabase?: true
+  /** The replica's server has last run on another node, so a container of it on this node has outdated data. Set until the task runs. */
+  readonly hasRunElsewhere?: true
 }
 
 /** A task in an assignment. */

@@ -9,6 +9,7 @@ import type { AssignedTask } from '../../src/api/worker-task.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { createService } from '../../src/manager/control/services/services.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
+import { withDatabaseMark } from '../../src/manager/dispatcher/database-assignment.ts'
 import { movableTasks, obstacleOf } from '../../src/manager/rebalance/rebalance-rules.ts'
 import { taskJson } from '../../src/manager/render/render.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
@@ -190,6 +191,18 @@ t.test('a drain ends a task whose data is not in its named volume yet, and then 
   t.equal(await places(c), '')
   await report(c, 'n1', { name: VOLUME })
   t.match(record(c, 'n1', VOLUME), { presence: 'present', move: { cause: 'drain' } })
+})
+
+t.test('a node learns that the server has run elsewhere since', async (t) => {
+  for (const isMoved of [false, true]) {
+    const c = await startServer(spec([], 1, { 'io.swarmctl.volumes': 'anywhere' }))
+    for (const id of ['n1', 'n2', 'n3']) c.stallOn(id)
+    for (const id of isMoved ? ['n1'] : ['n2', 'n3']) await c.setAvailability(id, 'pause')
+    await c.kill(c.running('db')[0]!)
+    await places(c)
+    const next = c.tasks('db').find(({ status }) => status.state === 'assigned')!
+    t.equal(withDatabaseMark(c.store, next).hasRunElsewhere, isMoved || undefined)
+  }
 })
 
 t.test('a node learns that it must keep the data, also one of 0.9.0', async (t) => {

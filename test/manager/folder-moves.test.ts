@@ -353,6 +353,20 @@ t.test('readers follow a copy by hand, and the answer names those that cannot', 
   t.equal(places(), 'pinned@n1 search@n2 wiki@n2')
 })
 
+t.test('a reader with logs follows a copy by hand', async (t) => {
+  const { TaskTemplate: task, ...web } = service('web', `${WIKI}:ro /srv/logs`)
+  const Mounts = task!.ContainerSpec!.Mounts!.map((one) => (one.ReadOnly ? one : { ...one, Target: '/var/log/web' }))
+  const { cluster, clock, copy, scale, places } = await start(service('wiki', WIKI), {
+    ...web,
+    TaskTemplate: { ContainerSpec: { Image: 'main:v0', Mounts } },
+  })
+  await scale(0, 'wiki')
+  await copy(WIKI)
+  t.same((await clock.wait(useVolume(cluster.maintenance(), `n2/${WIKI}`), SETTLE_MS)).Staying, undefined)
+  await scale(1, 'wiki')
+  t.equal(places(), 'web@n2 wiki@n2')
+})
+
 t.test('a service that begins to use a part of the folder ends the move', async (t) => {
   const { store, n1, move, settle, record, cluster, command } = await start(service('wiki', WIKI))
   await move()

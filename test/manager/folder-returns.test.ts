@@ -138,6 +138,31 @@ t.test('a replica with data that gets another mount inherits no distant folder o
   t.same([await places(c, 'wiki'), c.service('wiki').updateStatus?.State], ['n2', 'completed'])
 })
 
+t.test('a database that gets another mount does not start without the distant folder of another stack', async (t) => {
+  const c = await startDatabase(database({ stack: 'gone' }))
+  await c.create('next', database({ container: { Mounts: [DATA] } }))
+  t.equal(await places(c, 'next'), 'n2')
+  await remove(c, 'db')
+  await c.update('next', (old) => ({ ...old, ...database({ container: { Mounts: [DATA, FOLDER] } }) }))
+  await places(c, 'next')
+  t.match(waitText(c, 'next'), '/srv/pg')
+})
+
+t.test('a borrower returns, although it has written to a second folder', async (t) => {
+  const second = { ...FOLDER, Source: '/srv/tmp', Target: '/uploads' }
+  const c = await startDatabase(database({ container: { ...WIKI, Mounts: [FOLDER, second] }, replicas: 2 }), 'copy')
+  for (const id of ['n1', 'n2', 'n3']) await finds(c, id, 'empty', '/srv/tmp')
+  await finds(c, 'n3', 'empty')
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2 n2')
+  await finds(c, 'n2', 'copy', '/srv/tmp')
+  await places(c)
+  await c.bringBack('n1')
+  await places(c)
+  await keep(c)
+  t.equal(await places(c), 'n1 n2')
+})
+
 t.test('a path that does not answer ties nothing if it is a share elsewhere, and never had local files', async (t) => {
   for (const [before, elsewhere, place] of [
     ['empty share', 'empty share', 'n2'],

@@ -11,13 +11,22 @@ import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 import { keepsDatabases } from '../tasks/database-volumes.ts'
+import { isRunning, newest } from '../tasks/slots.ts'
 
 /** It matters only until the task has its container, so a later change of the answer needs no new assignment. */
 export function withDatabaseMark(view: StoreView, task: Task): Task & AssignmentMarks {
   const service = compareTaskStates(task.status.state, 'running') < 0 && view.get('service', task.serviceId)
   if (!service || !keepsDatabases(view, service)) return task
   const { olderLevel = Infinity } = view.get('node', task.nodeId) ?? {}
-  return olderLevel < LEVELS.imageDatabases ? forOlderNode(task) : { ...task, keepsDatabase: true }
+  if (olderLevel < LEVELS.imageDatabases) return forOlderNode(task)
+  return { ...task, keepsDatabase: true, ...(hasRunElsewhere(view, task) && { hasRunElsewhere: true }) }
+}
+
+/** A container may have ended without a start, so only a report of the server counts. */
+function hasRunElsewhere(view: StoreView, { id, serviceId, slot, nodeId }: Task): boolean {
+  const wasPlaced = (one: Task): boolean => one.id !== id && one.nodeId !== '' && one.status.state !== 'rejected'
+  const last = newest(view.tasksOfSlot(serviceId, slot).filter(wasPlaced))
+  return last !== undefined && last.nodeId !== nodeId && (isRunning(last) || last.status.databaseTarget !== undefined)
 }
 
 /**

@@ -8,18 +8,25 @@ import { lastStarted, leftDirectories, writesTo } from '../tasks/bind-data.ts'
 import { claimedFolders, folderClaims, isGivenUp } from '../tasks/folder-ties.ts'
 import type { NodeInfo } from './node-info.ts'
 
-/**
- * The best first: where the slot has run, where it had to leave data, where a removed service has written to a parent or a subfolder, and
- * where it has its logs.
- */
-export function folderPreferences(view: StoreView, given: Task): readonly ((info: NodeInfo) => boolean)[] {
-  const task = asItsReplica(given)
-  const logs = folderClaims(view, task).flatMap(({ folder, record }) => (folder.isLog ? record : []))
-  const places = [...placesOfData(view, task), logs]
-  return places.flatMap((some) => (some.length > 0 ? ({ node }) => some.some(({ nodeId }) => nodeId === node.id) : []))
+type Places = readonly { readonly nodeId: string }[]
+type Preferences = readonly ((info: NodeInfo) => boolean)[]
+
+/** The best first: where the slot has run, where it had to leave data, and where a removed service has written to a parent or a subfolder. */
+export function folderPreferences(view: StoreView, task: Task): Preferences {
+  return placesOfData(view, asItsReplica(task)).flatMap(preferenceFor)
 }
 
-function placesOfData(view: StoreView, task: Task): readonly (readonly { readonly nodeId: string }[])[] {
+export function logPreference(view: StoreView, task: Task): Preferences {
+  return preferenceFor(
+    folderClaims(view, asItsReplica(task)).flatMap(({ folder, record }) => (folder.isLog ? record : [])),
+  )
+}
+
+function preferenceFor(places: Places): Preferences {
+  return places.length > 0 ? [({ node }) => places.some(({ nodeId }) => nodeId === node.id)] : []
+}
+
+function placesOfData(view: StoreView, task: Task): readonly Places[] {
   if (claimedFolders(view, task).every(({ ties }) => ties === 'never')) return []
   const claims = folderClaims(view, task).filter(({ folder }) => !folder.isLog)
   const own = claims.flatMap((one) => (isGivenUp(view, task, one) ? [] : one.record))

@@ -25,7 +25,7 @@ import {
   Tally,
   usesWireguard,
 } from '../placement/filters.ts'
-import { folderPreferences } from '../placement/folder-preferences.ts'
+import { folderPreferences, logPreference } from '../placement/folder-preferences.ts'
 import { formerNodePreference } from '../placement/former-node.ts'
 import { mayKeepRoom, stoppedForMoves } from '../placement/kept-room.ts'
 import type { NodeInfo } from '../placement/node-info.ts'
@@ -243,6 +243,7 @@ export class PlacementPass {
           formerNodePreference(task),
           sharedBindPreferences(this.#view, task),
           filledSourcePreference(this.#view, task),
+          logPreference(this.#view, task),
           diskPreference(this.#view, task),
         ].reduce(combined)
       : []

@@ -50,9 +50,9 @@ export function folderClaims(view: StoreView, slot: Replica): readonly FolderCla
   })
 }
 
-/** A slot that has data takes no folder of another stack on another node, because it could then run on neither. */
+/** A slot that has data takes no folder of another stack on another node, because it could then run on neither. A database waits. */
 function mayInherit(view: StoreView, slot: Replica, { record, claim }: FolderClaim): boolean {
-  if (claim.stack && claim.stack === slot.serviceLabels[STACK_LABEL]) return true
+  if ((claim.stack && claim.stack === slot.serviceLabels[STACK_LABEL]) || isOfDatabase(view, slot, record)) return true
   const isData = ({ spec: { Name } }: Volume): boolean =>
     dataMounts(slot).some(({ name, isBind }) => !isBind && name === Name) ||
     dataFolders(slot).some(({ path }) => overlaps(path, Name))

@@ -59,7 +59,7 @@ async function mountsFor(docker: Docker, task: AssignedTask, spec: ContainerSpec
   const image = await imageConfig(docker, spec.Image ?? '')
   const { kept, left, mount: next } = imageDirectory(spec, task.serviceLabels, image, isOneShotAssignment(task))
   if (kept.length + left.length === 0) return []
-  const last = await lastContainer(docker, task)
+  const last = task.hasRunElsewhere ? undefined : await lastContainer(docker, task)
   for (const path of left) {
     const name = last ? nameAt(last, path) : mountOf(task, path).Source
     if (name && (await hasFiles(docker, name)) && !(await isChosen(docker, task, next, last)))
@@ -69,7 +69,7 @@ async function mountsFor(docker: Docker, task: AssignedTask, spec: ContainerSpec
   for (const mount of kept.map((path) => mountOf(task, path))) {
     if (!(await isFree(docker, task, mount)))
       throw taskFailed(`the volume ${mount.Source} belongs to another stack or has options: remove it on this node`)
-    // A replica that returns to a node may find an old container there, whose data is older than that of its named volume.
+    // The named volume may have come from another node, or the last container ran under `image-volumes=drop`.
     mounts.push(last && !(await hasFiles(docker, mount.Source)) ? await withDataOf(docker, last, mount) : mount)
   }
   return mounts

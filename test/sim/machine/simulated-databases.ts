@@ -81,7 +81,7 @@ export function withVolumesOfImage(engine: SimulatedEngine, task: AssignedTask):
   const mounted = { ...task, spec: { ...spec, ContainerSpec: withImageVolumes(container, mounts) } }
   const earlier = engine.containers().map(({ containerId }) => engine.taskAt(containerId)!)
   const last = earlier.findLast((one) => one.serviceId === task.serviceId && one.slot === task.slot && one.id !== id)
-  takeData(engine, last, mounted)
+  takeData(engine, task.hasRunElsewhere ? undefined : last, mounted)
   return mounted
 }
 

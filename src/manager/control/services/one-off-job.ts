@@ -125,7 +125,7 @@ function nodeOfLocalData(view: StoreView, service: Service, { slot }: StandsFor)
   if (!mounts.some(({ Type = 'volume' }) => Type === 'bind' || (Type === 'volume' && slot === 0))) return undefined
   // The scheduler finds these nodes itself, and names the data if the command has to wait.
   const claims = followsBindData(view, service) ? folderClaims(view, { ...slotOf(service, slot), oneOff: {} }) : []
-  if (claims.length > 0) return undefined
+  if (claims.some(({ folder }) => !folder.isLog)) return undefined
   const placed = view.tasksOfSlot(service.id, slot).filter(({ nodeId }) => view.get('node', nodeId))
   const last = newest(placed.filter(isRunning)) ?? newest(placed)
   // A job follows the service whose data it mounts, and that service may have moved since the job's last run.

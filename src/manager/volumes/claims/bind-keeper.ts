@@ -147,15 +147,13 @@ function isStillOwn(view: StoreView, service: Service, { nodeId, spec }: Volume,
 /** Moves the slot's claims to the node on which its task has started. */
 function follow(view: StoreView, edits: FolderEdits, service: Service, task: Task): void {
   const node = view.get('node', task.nodeId)
-  if (!node || isDown(node)) return
+  // A borrower must be able to return with all of its claims.
+  if (!node || isDown(node) || borrowedFolders(view, task, node.id).length > 0) return
   const own = folderClaims(view, task).filter(({ claim }) => claim.service === task.serviceName)
-  const borrowed = borrowedFolders(view, task, node.id)
   const isKept = ({ record }: FolderClaim): boolean =>
     record.move !== undefined ||
     (record.nodeId !== node.id &&
-      (borrowed.includes(record) ||
-        isReplacing(record) ||
-        (!isCurrent(task) && task.statusVersion < record.meta.version)))
+      (isReplacing(record) || (!isCurrent(task) && task.statusVersion < record.meta.version)))
   const folders = claimedFolders(view, task)
   for (const folder of folders) {
     const claims = own.filter((one) => one.folder.path === folder.path)

@@ -7,7 +7,7 @@ import type { Task, Volume } from '../../../api/objects.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import type { StoreView } from '../../store/types.ts'
-import { borrowedFolders } from '../../tasks/folder-ties.ts'
+import { borrowedFolders, folderTies, hasFolder } from '../../tasks/folder-ties.ts'
 import { isLive, isStarting, mayRun } from '../../tasks/slots.ts'
 import { isContested } from '../records/lines.ts'
 import { hasLastingSlot, stays, usersOf } from '../records/volume-users.ts'
@@ -48,6 +48,7 @@ function returningBorrower(view: StoreView, folder: Volume, isElsewhere: (task: 
     return undefined
   const mayReturn = (task: Task): boolean =>
     borrowedFolders(view, task, task.nodeId).includes(folder) &&
+    folderTies(view, task).every((tie) => hasFolder(view, task, tie, home)) &&
     !view.tasksOfService(task.serviceId).some((other) => other.nodeId !== '' && isChanging(other)) &&
     passes(filtersOfSlot(view, task), nodeInfoOf(home, view))
   return usersOf(view, folder)

@@ -10,7 +10,7 @@ import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import type { StoreView } from '../../store/types.ts'
 import { bareMountText } from '../../tasks/bare-mount-point.ts'
 import { folderMark, followsBindData, lacksContents } from '../../tasks/bind-data.ts'
-import { hadContents, markOf } from '../../tasks/folder-ties.ts'
+import { folderClaims, hadContents, markOf } from '../../tasks/folder-ties.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { neededVolumes } from '../claims/needed-volumes.ts'
 import { nodeReference, volumeReference } from '../records/volume-texts.ts'
@@ -64,6 +64,7 @@ export function tasksLeftBehind(
     hasWriter &&
     followsBindData(view, view.get('service', task.serviceId)) &&
     neededVolumes(view, task).length === 0 &&
+    folderClaims(view, task).every(({ folder }) => folder.isLog) &&
     !above.some((one) => one.task === task && lacksContents(node, one.parent)) &&
     passes(filtersOfSlot(view, task), info)
   const live = tasks.filter(isLive)
