@@ -58,7 +58,7 @@ for (const [kind, more] of Object.entries(KINDS))
     t.notOk((await b.backUp()).hasFailed)
     t.same(b.nodes.stores, [`n1 ${PG},wal`])
     const marks = b.nodes.snapshots.map(parseSnapshot).map((one) => one?.kind === 'volume' && one.isByDefault)
-    t.same(marks.sort(), [true, undefined])
+    t.same(marks.map(String).sort(), ['true', 'undefined'])
   })
 
 t.test('the folder behind a volume with `o: bind` is stored, with and without the label', async (t) => {

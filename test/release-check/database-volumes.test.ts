@@ -44,7 +44,11 @@ async function deploy(): Promise<string> {
     file,
     'services: {db: {image: "store:17", init: true, pull_policy: never, deploy: {update_config: {monitor: 1s}}}}',
   )
-  return swarmctl(`stack deploy --resolve-image never -c ${file} shop`).finally(() => rm(file))
+  try {
+    return await swarmctl(`stack deploy --resolve-image never -c ${file} shop`)
+  } finally {
+    await rm(file)
+  }
 }
 
 /** The node and id of the service's running task. */

@@ -80,7 +80,11 @@ export class Run {
   /** @throws if a result cannot be stored, or the signal aborts */
   async finish(): Promise<void> {
     const { log } = this.#options
-    await this.#work().finally(() => this.#folders.close())
+    try {
+      await this.#work()
+    } finally {
+      await this.#folders.close()
+    }
     const { number, hasFailed, error } = this.#context().run
     if (hasFailed) log.warn({ number, err: error }, 'backup failed')
     else log.info({ number }, 'backup completed')
