@@ -108,7 +108,12 @@ export interface Cluster extends Base {
    * the store contained at that moment. Their disks may be newer than the store, so its records of their volumes may be wrong until they
    * have reported again (`Node.surveyedIn`).
    */
-  readonly history?: { readonly id: string; readonly nodeIds: readonly string[] }
+  readonly history?: {
+    readonly id: string
+    readonly nodeIds: readonly string[]
+    /** the last index of the former history that the store has; undefined if 0.9.0 has begun this one */
+    readonly index?: number
+  }
   /**
    * The last host name of each pin's node, by `pinKey`, if it is not the pin's own. It outlives the node, so that the machine gets its
    * projects back when it joins again or is recovered.

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { LEVELS } from '../../src/api/feature-levels.ts'
-import { OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
+import { allObjects, OBJECT_KINDS } from '../../src/api/kinds/kinds.ts'
 import type { Volume } from '../../src/api/objects.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
@@ -12,6 +12,7 @@ import { moveFolder } from '../../src/manager/control/volumes/move-folder.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
 import { removeVolume } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { moveVolume, stopMove } from '../../src/manager/control/volumes/volumes.ts'
+import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { BoundedClock } from '../sim/cases/bounded-clock.ts'
@@ -366,6 +367,29 @@ t.test('a reader with logs follows a copy by hand', async (t) => {
   await scale(1, 'wiki')
   t.equal(places(), 'web@n2 wiki@n2')
 })
+
+for (const way of ['move', 'copy by hand'])
+  t.test(`a cluster that is restored from before a ${way} finds the folder`, async (t) => {
+    const { cluster, clock, store, n2, move, use, copy, scale, settle, places } = await start(service('wiki', WIKI))
+    const [index, objects] = [store.index, allObjects(store)]
+    if (way === 'move') await move()
+    else {
+      await scale(0, 'wiki')
+      await copy(WIKI)
+      await use()
+      await scale(1, 'wiki')
+    }
+    await settle()
+    const written = n2.folders.at(WIKI)!
+    const elected = cluster.rebootLeader(5_000)
+    await clock.advance(1_000)
+    store.restore(store.index + 1, objects)
+    store.apply(store.index, clock.wallMs(), newHistory(store, 'restored', index))
+    await clock.wait(elected, SETTLE_MS)
+    await settle()
+    t.equal(places(), 'wiki@n2')
+    t.same(n2.folders.at(WIKI)?.slice(0, written.length), written)
+  })
 
 t.test('a service that begins to use a part of the folder ends the move', async (t) => {
   const { store, n1, move, settle, record, cluster, command } = await start(service('wiki', WIKI))

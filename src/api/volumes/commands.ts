@@ -165,6 +165,16 @@ export interface Inventory {
   /** Tells a 0.9.0 leader that the node compares large files block by block. */
   readonly comparesBlocks?: true
   readonly freeBytes: number
+  readonly folderWriters?: readonly FolderWriter[]
+}
+
+/** The last task of a replica that has started on a folder with files. */
+export interface FolderWriter {
+  readonly path: string
+  readonly service: string
+  readonly slot: number
+  /** the task's `createdIndex` */
+  readonly index: number
 }
 
 export interface FoundVolume extends RequiredVolume {

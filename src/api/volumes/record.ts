@@ -147,6 +147,8 @@ export interface VolumeSlot {
   readonly constraints?: readonly string[]
   /** Only for the source of a bind mount: set from `volume use` until the slot's task has started on that copy. */
   readonly isChosen?: true
+  /** Only for the source of a bind mount: the `createdIndex` of a task that has started on it after the backup that was restored. */
+  readonly foundIndex?: number
   /** The replica's host name, and when the cluster has recorded it (RFC 3339). */
   readonly hostname?: DatedHostname
   /** Only for a volume with a name like those of `up`: set if the service has left it, or has it from another kind of deployment. */

@@ -27,7 +27,7 @@ export async function warnAboutFolders(context: Context, nodeId: string, name: s
   const folders = drain?.Obstacles.filter(({ IsDatabase }) => IsDatabase) ?? []
   if (folders.length > 0)
     context.stderr.write(
-      `WARNING: replicas wait for their data while node ${name} is drained:\n${blockersText(folders)}\n`,
+      `WARNING: while node ${name} is drained, replicas wait for their data, or borrow that of another replica:\n${blockersText(folders)}\n`,
     )
   nameFolders(context, drain, name)
 }

@@ -12,6 +12,7 @@ import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, toSecond, volumeReference } from '../volumes/records/volume-texts.ts'
 import { isKept } from '../volumes/records/volume-users.ts'
+import { outerFolder } from '../volumes/restores/folder-targets.ts'
 import { coverageOf, isDue, standsForFolder } from './coverage.ts'
 import { hasNoData } from './default-looks.ts'
 import { markNotes, restorable } from './marked-snapshots.ts'
@@ -147,6 +148,7 @@ export function chooseSnapshots(
           `WARNING: ${label} is used together with it, but has no snapshot of that moment, and is not restored: their data may be inconsistent.`,
       ),
       ...matches.filter(isUnasked).flatMap((match) => otherMomentNote(view, match, matches)),
+      ...matches.flatMap((match) => innerFolderNotes(view, match, matches)),
       ...homeless.map((match) => `One snapshot is left out, because ${homelessText(match, wanted)}.`),
       ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
     ],
@@ -159,11 +161,16 @@ export function labelOf(view: StoreView, { volume, snapshot }: Match): string {
 
 /** @param name `volume` or `node/volume` */
 export function isNamed(view: StoreView, { spec, nodeId }: Volume, name: string): boolean {
-  return ['', `${nodeName(view, nodeId)}/`, `${nodeId}/`].some((prefix) => name === prefix + spec.Name)
+  return ['', `${nodeName(view, nodeId)}/`, `${nodeId}/`].some((prefix) => isSameName(name, prefix + spec.Name))
+}
+
+/** A shell completes a folder's name with a slash. */
+function isSameName(given: string, name: string): boolean {
+  return given === name || given === `${name}/`
 }
 
 function isOfVolume(view: StoreView, { snapshot, volume }: Match, name: string): boolean {
-  const isAsListed = name === snapshot.name || name === `${snapshot.node}/${snapshot.name}`
+  const isAsListed = isSameName(name, snapshot.name) || isSameName(name, `${snapshot.node}/${snapshot.name}`)
   // The host in a snapshot may be one of another cluster, or a removed one.
   return volume
     ? isNamed(view, volume, name) || (isAsListed && view.nodesNamed(snapshot.node).length === 0)
@@ -262,6 +269,21 @@ function otherMomentNote(view: StoreView, folder: Match, matches: readonly Match
         `WARNING: ${labelOf(view, folder)} was read at another moment than ${labelOf(view, other)}: their data may be inconsistent.`,
       ]
     : []
+}
+
+/** A folder's snapshot has those in it, which other services may write to. */
+function innerFolderNotes(view: StoreView, { volume }: Match, matches: readonly Match[]): readonly string[] {
+  if (!volume) return []
+  const inner = view
+    .volumesOfNode(volume.nodeId)
+    .filter((one) => outerFolder(one, [volume]) && !matches.some((match) => match.volume === one))
+  return inner.flatMap((one) => {
+    const others = one.slots.filter(({ service }) => !volume.slots.some((claim) => claim.service === service))
+    const services = [...new Set(others.map(({ service }) => service))].join(' and ')
+    return services
+      ? `WARNING: ${volumeReference(view, one)} is a part of it, so ${services} is set back too, without its other data: that may be inconsistent.`
+      : []
+  })
 }
 
 /** The wanted volumes that get no snapshot: those of the cluster, and removed ones that the run before has stored. */

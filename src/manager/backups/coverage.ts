@@ -94,6 +94,10 @@ export function bindReason(view: StoreView, nodeId: string, name: string): strin
   if (isForeignFolder(view.get('node', nodeId), name))
     return 'it is a bind mount of shared storage, a socket or a device'
   if (!isStorableFolder(name)) return 'it is a bind mount of a path that no restore could replace'
+  const listed = tasksMounting(view, nodeId, [name])
+    .map(({ serviceId }) => view.get('service', serviceId)?.spec.Labels?.[BACKUPS.binds.label])
+    .find((text) => text?.startsWith('/'))
+  if (listed) return `it is a bind mount, and not within the node's paths in ${BACKUPS.binds.label}=${listed}`
   return isOfMachine(name)
     ? `it belongs to the machine's system or has a user's keys, so only the label ${BACKUPS.binds.label} includes it`
     : 'it is a bind mount'

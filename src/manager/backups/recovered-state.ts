@@ -6,6 +6,7 @@ import { isOwnSnapshot, type Recovery } from '../../api/backups/recovery.ts'
 import type { Snapshot } from '../../api/backups/snapshot-tags.ts'
 import type { BackupState } from '../../api/kinds/backup-archive.ts'
 import { allObjects } from '../../api/kinds/kinds.ts'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { StoreObject, Volume } from '../../api/objects.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import type { Random } from '../../lib/random.ts'
@@ -68,7 +69,7 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
     isRehearsal,
     writer: random.id(),
     ancestors: [...(repository.recovery?.ancestors ?? []), { writer: snapshot.writer, untilMs }],
-    hostnames: guestHostnames(view),
+    hostnames: formerHostnames(view),
     images: (repository.images ?? []).map(({ name }) => ({
       name,
       owners: [...new Set(uses.flatMap((use) => (use.name === name && use.owner) || []))],
@@ -141,8 +142,8 @@ function otherWriterOf(
 }
 
 /** A volume that still waits from an earlier recovery keeps its host name. */
-function guestHostnames(view: StoreView): Record<string, string> {
+function formerHostnames(view: StoreView): Record<string, string> {
   const earlier = requireRepository(view).recovery?.hostnames
-  const nodeIds = view.list('volume').flatMap(({ guest, nodeId }) => (guest ? nodeId : []))
+  const nodeIds = view.list('volume').flatMap(({ guest, spec, nodeId }) => (guest || isFolder(spec.Name) ? nodeId : []))
   return Object.fromEntries(nodeIds.map((id) => [id, earlier?.[id] ?? nodeName(view, id)]))
 }

@@ -13,8 +13,11 @@ import { updated } from '../volumes/claims/binding.ts'
 import { hasLastingSlot, trackedMounts } from '../volumes/records/volume-users.ts'
 import { isRestoring, unplaced } from '../volumes/restores/restores.ts'
 
-/** @param id the id of the new history; different for each restore */
-export function newHistory(view: StoreView, id: string): readonly Transaction[] {
+/**
+ * @param id the id of the new history; different for each restore
+ * @param index the last index of the former history that the store has
+ */
+export function newHistory(view: StoreView, id: string, index = view.index): readonly Transaction[] {
   const cluster = view.cluster()
   if (!cluster) return []
   // A node that has never connected has no volumes of this cluster.
@@ -24,7 +27,7 @@ export function newHistory(view: StoreView, id: string): readonly Transaction[] 
     .filter((task) => isLive(task) && mayRun(task) && compareTaskStates(task.status.state, 'running') < 0)
     .filter((task) => hasLastingSlot(view, task) && trackedMounts(view, task).length > 0)
   const changes: readonly Change[] = [
-    updateTo({ ...cluster, history: { id, nodeIds } }),
+    updateTo({ ...cluster, history: { id, nodeIds, index } }),
     ...beginRecovery(view, id),
     ...view.list('volume').flatMap(withoutTransfer),
     ...schedulesAfterRestore(view),

@@ -83,7 +83,7 @@ export function restoredCluster(options: RestoreOptions): RestoredCluster {
   apply(store, index, wallMs, forcedChanges(store, node.id, manager, {}, random))
   apply(store, index, wallMs, awaiting(store, options, node.id))
   for (const transaction of [
-    ...newHistory(store, raftId),
+    ...newHistory(store, raftId, backup.index),
     ...endedReleases(store, wallMs, 'the cluster was restored from a backup'),
   ])
     apply(store, index, wallMs, transaction)

@@ -3,7 +3,14 @@
 // work with a directory of its own.
 
 import { standInOf } from '../../api/hooks/step-job.ts'
-import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../api/mounts/bind-sources.ts'
+import {
+  type BindSource,
+  bindSources,
+  EMPTY_FOLDER,
+  isSystemPath,
+  isWithin,
+  overlaps,
+} from '../../api/mounts/bind-sources.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -68,8 +75,10 @@ export function sharedBindFilter(view: StoreView, task: Task): Filter | undefine
   if (needs.length === 0) return undefined
   const unmetOn = (node: Node): Need | undefined => needs.find((need) => !isMet(need, node))
   const reason = (info: NodeInfo): string => {
-    const { node, source } = (unmetOn(info.node) ?? needs[0]!).places[0]!
-    return `another service has written to ${source.path} on node ${node.description.Hostname || node.id}${closedText(node)}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
+    const { own, places } = unmetOn(info.node) ?? needs[0]!
+    const { node, source } = places[0]!
+    const state = lacksPart(node, own) ? ', whose disk is missing' : closedText(node)
+    return `another service has written to ${source.path} on node ${node.description.Hostname || node.id}${state}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
   }
   return {
     check: ({ node }) => !unmetOn(node),
@@ -98,6 +107,7 @@ function needsOf(view: StoreView, task: Task): readonly Need[] {
 }
 
 function isMet({ own, places }: Need, node: Node): boolean {
+  if (lacksPart(node, own)) return false
   // The writer's node may serve its directory to the others.
   if (node.description.BindSources?.[own.path] === 'network') return true
   return places.some((place) => {
@@ -106,6 +116,11 @@ function isMet({ own, places }: Need, node: Node): boolean {
     const counts = mark !== EMPTY_FOLDER || isDown(place.node)
     return place.node.id === node.id || (counts && hasSameFolder(node, place.source, mark))
   })
+}
+
+/** The worker holds a task back only if its source is within such a folder, because an agent that binds a parent must run on. */
+function lacksPart({ description }: Node, { path }: BindSource): boolean {
+  return description.MissingDisks?.some((folder) => folder !== path && isWithin(folder, path)) === true
 }
 
 function sharesOf(view: StoreView, task: Task): readonly Share[] {

@@ -202,10 +202,10 @@ function leftoverFolder(view: StoreView, volume: Volume, nowMs: number): Finding
   const { spec, restored } = volume
   if (!restored?.hasFiles || !restored.keptOn || !isRecent(restored.at, nowMs)) return undefined
   const { keptAs, keptOn, at } = restored
-  // The kept files lie beside the target of a symbolic link.
-  const path = keptAs.slice(0, keptAs.lastIndexOf('.replaced-'))
+  // The kept files lie beside the target of a symbolic link, or within those of an outer folder.
+  const path = keptAs.replace(/^(.*)\.replaced-[\d-]+/s, '$1')
   const move = (from: string, to: string): string => shellText(['mv', '-T', from, to])
-  const exchange = `${move(path, `${keptAs}.backup`)} && ${move(keptAs, path)}`
+  const exchange = `${shellText(['test', '-e', keptAs])} && ${move(path, `${keptAs}.backup`)} && ${move(keptAs, path)}`
   const services = new Set(slotsUsing(view, volume).map(({ service }) => service.spec.Name ?? ''))
   const restarts = [...services].map((name) => `, then \`${command('service', 'update', '--force', name)}\``)
   return {
@@ -213,8 +213,8 @@ function leftoverFolder(view: StoreView, volume: Volume, nowMs: number): Finding
     Severity: 'warning',
     Summary: `node ${nodeName(view, keptOn)} had files at ${spec.Name} from before the recovery`,
     Cause: `the backup takes their place, and they are kept as ${keptAs}; they may be newer than the backup`,
-    Advice: `To use them instead of the backup, run \`${exchange}\` on that node${restarts.join('')}.`,
-    Command: command('volume', 'inspect', volumeReference(view, volume)),
+    Advice: `To use them instead of the backup, run \`${exchange}\` on that node${restarts.join('')}. Then, or to keep the backup, dismiss this warning.`,
+    Command: command('volume', 'dismiss', volumeReference(view, volume)),
     Since: at,
   }
 }

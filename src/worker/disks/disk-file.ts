@@ -2,12 +2,15 @@
 // an unknown record.
 
 import type { DiskWaits } from '../../api/messages/dispatcher.ts'
+import type { FolderWriter } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { FileSystem } from './disk-access.ts'
 
 export interface DiskRecord extends FileSystem {
   /** the id of the file system on which a task has started without this one; files there are no copy of the data */
   readonly standInId?: string
+  /** the replicas that have started on the folder, the latest last */
+  readonly writers?: readonly Omit<FolderWriter, 'path'>[]
 }
 
 export interface StoredDisks {
@@ -53,6 +56,7 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
 }
 
 function isRecord(entry: [string, unknown]): entry is [string, DiskRecord] {
-  const { id, name, kind } = fieldsOf(entry[1])
+  const { id, name, kind, writers = [] } = fieldsOf(entry[1])
+  if (!Array.isArray(writers) || writers.some((one) => typeof fieldsOf(one).index !== 'number')) return false
   return typeof id === 'string' && typeof name === 'string' && (kind === 'local' || kind === 'network')
 }

@@ -6,6 +6,7 @@ import { bindSources, EMPTY_FOLDER, isWithin, MAX_BIND_SOURCES } from '../../api
 import { dataFolders } from '../../api/mounts/data-folders.ts'
 import type { Task } from '../../api/objects.ts'
 import type { NodeDescription } from '../../api/spec.ts'
+import type { FolderWriter } from '../../api/volumes/commands.ts'
 import { Mutex } from '../../lib/async/mutex.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
@@ -39,6 +40,8 @@ type Sources = Pick<
 const DESCRIBE_WITHIN_MS = 1_000
 /** A file system that hangs, or a full disk, holds a start or a command up only this long. */
 const LOOK_WITHIN_MS = 5_000
+/** for each folder */
+const MAX_WRITERS = 32
 
 export class FolderDisks {
   readonly #options: FolderDisksOptions
@@ -117,6 +120,7 @@ export class FolderDisks {
 
   /** Call this when the task is about to write. What it writes without a disk must not end the wait of other tasks. */
   beginWriting(task: Task): void {
+    for (const { path } of dataFolders(task)) this.#noteWriter(path, task)
     for (const path of this.#waits ? this.#recordsAround(dataFolders(task).map((one) => one.path)) : []) {
       const standInId = this.#foundInstead.get(path)?.id
       if (standInId === undefined) continue
@@ -124,6 +128,11 @@ export class FolderDisks {
       this.#hasUnsaved = true
       void this.#save()
     }
+  }
+
+  /** After a restore, the leader learns from these where a replica has last run. */
+  writers(): readonly FolderWriter[] {
+    return [...this.#folders].flatMap(([path, { writers = [] }]) => writers.map((one) => ({ ...one, path })))
   }
 
   /** Gives up the data of the folder, and of those in it. */
@@ -167,6 +176,18 @@ export class FolderDisks {
       ...(MissingDisks.length > 0 && { MissingDisks }),
       ...(BareMountPoints.length > 0 && { BareMountPoints }),
     }
+  }
+
+  #noteWriter(
+    path: string,
+    { serviceName: service, slot, createdIndex: index = 0, standsFor, jobIteration }: Task,
+  ): void {
+    const record = this.#folders.get(path)
+    if (!record || slot === 0 || standsFor || jobIteration !== undefined) return
+    const others = record.writers?.filter((one) => one.service !== service || one.slot !== slot) ?? []
+    this.#folders.set(path, { ...record, writers: [...others, { service, slot, index }].slice(-MAX_WRITERS) })
+    this.#hasUnsaved = true
+    void this.#save()
   }
 
   /** Where the folder's missing disk belongs; undefined if another one is mounted there, or if the look has failed. */

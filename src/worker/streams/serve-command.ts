@@ -22,7 +22,7 @@ export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSig
 /** The parts of the worker that execute commands. If one is undefined, the commands that need it are refused as unknown. */
 export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
-  readonly disks?: Pick<FolderDisks, 'findAbsent' | 'forget'> | undefined
+  readonly disks?: Pick<FolderDisks, 'findAbsent' | 'forget' | 'writers'> | undefined
   readonly images?: NodeImages | undefined
   readonly backups?: NodeBackups | undefined
   readonly executor?: Pick<Executor, 'fetchImage'> | undefined
@@ -74,6 +74,10 @@ function apply(
   if (isImageCommand(command)) return known(images)(command, bytes, signal)
   if (isBackupCommand(command)) return applyBackupCommand(known(backups), command, tunnel, signal)
   if (command.kind === 'remove' && isFolder(command.name)) return known(disks).forget(command.name)
+  if (command.kind === 'list' && command.history && disks)
+    return known(volumes)
+      .list(command)
+      .then((inventory) => ({ ...inventory, folderWriters: disks.writers() }))
   return applyVolumeCommand(known(volumes), command, tunnel, bytes, signal)
 }
 

@@ -7,7 +7,7 @@ import type { ControlContext } from '../context.ts'
 import { findVolume } from './volumes.ts'
 
 /**
- * Ends the hints that a project has left the data or that it has newer writes, and the warning that a copy has replaced it. The volume
+ * Ends the hints that a project has left the data or that it has newer writes, and the warning that a copy or a recovery has replaced it. The volume
  * keeper then removes the record of a folder that nothing else needs.
  * @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS
  */
@@ -15,7 +15,8 @@ export async function dismissNotices(context: ControlContext, id: string): Promi
   await proposeCurrent(context, (view) => {
     const volume = findVolume(view, id)
     if (hasLateWrites(view, volume)) return [updated(volume, { isHintDismissed: true, passedOverFor: undefined })]
-    const { passedOverFor, recovery } = volume
+    const { passedOverFor, recovery, restored } = volume
+    if (restored?.hasFiles) return [updated(volume, { restored: { ...restored, hasFiles: undefined } })]
     if (!passedOverFor && (!recovery || recovery.isDismissed)) return undefined
     return [updated(volume, { passedOverFor: undefined, recovery: recovery && { ...recovery, isDismissed: true } })]
   })

@@ -56,7 +56,7 @@ export function waitClauses(
   const [silent] = nodesInDoubt(view, volume).filter((id) => id !== nodeId)
   if (silent && !isUnheard(view, nodeId)) {
     const own = `\`swarmctl volume use ${shellText([volumeReference(view, volume)])}\` starts on this node's data`
-    const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : [own]
+    const without = isLost(view, volume) ? remediesFor(view, volume, nowMs) : isFolder(spec.Name) ? [] : [own]
     return [unheardText(view, silent, spec.Name), ...without]
   }
   // The data is sound and within reach, so every remedy below would do harm.

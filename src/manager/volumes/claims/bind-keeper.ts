@@ -34,6 +34,7 @@ import { isRefused } from '../../tasks/refused-node.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { hasEnded, isDown, isLive, isReadyAndActive, isRunning, newest } from '../../tasks/slots.ts'
 import { storedFolders } from '../../tasks/stored-folders.ts'
+import { isOfPresentHistory } from '../records/history.ts'
 import { mountedNames, volumeOfSlot } from '../records/volume-users.ts'
 import { stackOf } from './binding.ts'
 import { FolderEdits } from './folder-edits.ts'
@@ -150,10 +151,12 @@ function follow(view: StoreView, edits: FolderEdits, service: Service, task: Tas
   // A borrower must be able to return with all of its claims.
   if (!node || isDown(node) || borrowedFolders(view, task, node.id).length > 0) return
   const own = folderClaims(view, task).filter(({ claim }) => claim.service === task.serviceName)
-  const isKept = ({ record }: FolderClaim): boolean =>
+  const isKept = ({ record, claim }: FolderClaim): boolean =>
     record.move !== undefined ||
     (record.nodeId !== node.id &&
-      (isReplacing(record) || (!isCurrent(task) && task.statusVersion < record.meta.version)))
+      (isReplacing(record) ||
+        (claim.foundIndex !== undefined && !isOfPresentHistory(view, task)) ||
+        (!isCurrent(task) && task.statusVersion < record.meta.version)))
   const folders = claimedFolders(view, task)
   for (const folder of folders) {
     const claims = own.filter((one) => one.folder.path === folder.path)

@@ -65,6 +65,13 @@ export class FolderEdits {
     this.change(record, { slots: at < 0 ? [...slots, claim] : slots.with(at, claim) })
   }
 
+  /** As `put`, for a folder with files that may have no record yet. */
+  putAt(nodeId: string, path: string, claim: VolumeSlot): void {
+    const record = this.#atOrNew(nodeId, path)
+    this.change(record, { hadContents: true, usedAt: formatTime(this.#context.nowMs) })
+    this.put(record, claim)
+  }
+
   leave(record: Volume, claim: VolumeSlot, contents?: string): void {
     const left = { ...claim, since: formatTime(this.#context.nowMs), ...(contents && { contents }) }
     this.change(record, { leftBy: [...without(this.#current(record).leftBy ?? [], claim), left] })

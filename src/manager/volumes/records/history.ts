@@ -1,7 +1,8 @@
 // After a restore or `--force-new-cluster`, the volume records may be older than the nodes' disks. This file tells which nodes may have
 // newer data than the records show, because they have not reported their volumes since.
 
-import type { Node, Volume } from '../../../api/objects.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import type { Node, Task, Volume } from '../../../api/objects.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isDown } from '../../tasks/slots.ts'
 import { lineageOf, settingsOf } from './volume-users.ts'
@@ -9,6 +10,11 @@ import { lineageOf, settingsOf } from './volume-users.ts'
 /** The id of the cluster's current history, which changes with each restore. Empty if the cluster was never restored. */
 export function historyOf(view: StoreView): string {
   return view.cluster()?.history?.id ?? ''
+}
+
+/** False for a task that the restored state already had. */
+export function isOfPresentHistory(view: StoreView, { createdIndex = 0 }: Task): boolean {
+  return createdIndex > (view.cluster()?.history?.index ?? -1)
 }
 
 /** Whether the node was in the cluster before the restore, and has not reported its volumes since. */
@@ -64,9 +70,9 @@ export function nodesInDoubt(view: StoreView, volume: Volume): readonly string[]
   const hasJoinedLater = (id: string): boolean =>
     id !== volume.nodeId && !view.get('node', id) && !history.nodeIds.includes(id)
   // A user may have chosen data that a node had set aside (`volume use`). That is rare, so wait for such nodes only if they are not down.
-  // If the data has moved or was recovered since the backup, no record says which nodes these are.
+  // If the data has moved or was recovered since the backup, no record says which nodes these are. Neither does one for a folder.
   const keepers =
-    volume.isUnexplained && lineage?.past.length
+    (volume.isUnexplained && lineage?.past.length) || isFolder(volume.spec.Name)
       ? history.nodeIds
       : view.volumesKeptFrom(volume.spec.Name).map(({ nodeId }) => nodeId)
   return [

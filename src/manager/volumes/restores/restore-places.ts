@@ -2,6 +2,7 @@
 // can run, together with the other volumes that they need. Pure.
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { rankNodes } from '../../scheduler/rank-nodes.ts'
@@ -59,16 +60,20 @@ export function byUrgency(view: StoreView): (a: Volume, b: Volume) => number {
     return one && other ? bySeniority(one, other) : Number(!one) - Number(!other)
   }
   const hasHome = (volume: Volume): number => Number(namesakeNodes(view, volume).length > 0)
+  // The machine may still have the folder, and those files are not another replica's.
+  const isFolderAtHome = (volume: Volume): number => (isFolder(volume.spec.Name) ? hasHome(volume) : 0)
   return (a, b) =>
     Number(isNeeded(view, b)) - Number(isNeeded(view, a)) ||
+    isFolderAtHome(b) - isFolderAtHome(a) ||
     byClaims(a, b) ||
     hasHome(b) - hasHome(a) ||
     compareText(a.id, b.id)
 }
 
-/** After `backup recover`, for the volume of a global service: the nodes with the host name of its former node. */
-function namesakeNodes(view: StoreView, { guest, nodeId }: Volume): readonly Node[] {
-  const hostname = guest && view.get('repository', REPOSITORY_ID)?.recovery?.hostnames?.[nodeId]
+/** After `backup recover`, for a folder or the volume of a global service: the nodes with the host name of its former node. */
+function namesakeNodes(view: StoreView, { guest, spec, nodeId }: Volume): readonly Node[] {
+  const hostname =
+    (guest || isFolder(spec.Name)) && view.get('repository', REPOSITORY_ID)?.recovery?.hostnames?.[nodeId]
   return hostname ? view.nodesNamed(hostname) : []
 }
 

@@ -2,6 +2,7 @@
 
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import {
+  type FolderWriter,
   type FoundCopies,
   type FoundVolume,
   type Inventory,
@@ -16,8 +17,8 @@ const MAX_GENERATIONS = 64
 
 /** @throws {CodedError} MALFORMED */
 export function parseInventory(result: unknown): Inventory {
-  const { volumes, copies, problem, rsync, hasReflinks, freeBytes } = (result ?? {}) as Inventory
-  if (![volumes, copies].every((list) => Array.isArray(list) && list.length <= MAX_VOLUMES_PER_NODE)) {
+  const { volumes, copies, problem, rsync, hasReflinks, freeBytes, folderWriters = [] } = (result ?? {}) as Inventory
+  if (![volumes, copies, folderWriters].every((list) => Array.isArray(list) && list.length <= MAX_VOLUMES_PER_NODE)) {
     throw new CodedError('MALFORMED', `the node's list of volumes is malformed, or longer than ${MAX_VOLUMES_PER_NODE}`)
   }
   return {
@@ -27,7 +28,13 @@ export function parseInventory(result: unknown): Inventory {
     rsync: String(rsync),
     hasReflinks: hasReflinks === true,
     freeBytes: Number(freeBytes),
+    folderWriters: folderWriters.map(parseWriter),
   }
+}
+
+function parseWriter({ path, service, slot, index }: FolderWriter): FolderWriter {
+  const own = Number.isSafeInteger(index) ? index : 0
+  return { path: String(path), service: String(service), slot: Number(slot), index: own }
 }
 
 function parseVolume(volume: FoundVolume): FoundVolume {

@@ -27,6 +27,7 @@ import { imageChanges } from '../claims/claimed-images.ts'
 import { withKnownImageVolumes } from '../claims/image-volume-tasks.ts'
 import { historyOf, isUnheard } from '../records/history.ts'
 import { isImported, trackedMounts } from '../records/volume-users.ts'
+import { foundFolders } from './found-folders.ts'
 import { parseInventory } from './inventory.ts'
 import { type Survey, surveyNode, unboundTasks } from './survey.ts'
 
@@ -95,6 +96,11 @@ export class Surveyor {
     const [index, dropped] = [view.index, this.#drops.ended]
     const command = { kind: 'list', maxSizeAgeMs, history: historyOf(view) } as const
     const listed = parseInventory(await commands.call(nodeId, command, signal))
+    if (isUnheard(view, nodeId))
+      await proposeCurrent(this.#options, () => {
+        const found = foundFolders(view, nodeId, listed.folderWriters ?? [], { nowMs: clock.wallMs(), random })
+        return found.length > 0 ? found : undefined
+      })
     const inventory = { ...listed, copies: listed.copies.filter(({ id }) => !isDownloadId(id)) }
     const asked = { index, isDropping: this.#drops.begun > dropped }
     const { changes, isOutdated, copiesToKeep } = surveyNode(view, nodeId, inventory, asked, {
