@@ -344,6 +344,12 @@ t.test("a job runs on the data of another service's bind mount, or says why it w
   t.equal(await placeOfJob(c, 'mounted', spec([READ])), 'n2')
 })
 
+t.test('a job that binds a parent waits while the disk of the folder is missing', async (t) => {
+  const c = await startOnLast()
+  await c.changeNode('n3', ({ description }) => ({ description: { ...description, MissingDisks: ['/srv/db'] } }))
+  t.match(await placeOfJob(c, 'parent', spec([{ ...READ, Source: '/srv' }])), 'on node n3, whose disk is missing')
+})
+
 t.test('a reader and a second writer join the writer if they can', async (t) => {
   const c = await startOnLast()
   await c.create('reader', spec([READ], 2))

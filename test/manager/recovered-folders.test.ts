@@ -8,6 +8,7 @@ import { bindReason } from '../../src/manager/backups/coverage.ts'
 import type { StateSnapshot } from '../../src/manager/backups/last-states.ts'
 import { recoveredState } from '../../src/manager/backups/recovered-state.ts'
 import { requireRepository } from '../../src/manager/backups/repository.ts'
+import { dismissNotices } from '../../src/manager/control/volumes/dismiss-notices.ts'
 import { useFolder } from '../../src/manager/control/volumes/use-folder.ts'
 import { problemsOfVolumes } from '../../src/manager/problems/volumes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
@@ -36,7 +37,12 @@ function report(r: RestoreCluster, nodeId: string): Promise<void> {
 }
 
 /** The only machine is then m1. */
-async function recovered(t: Test, more: ServiceSpec, files?: 'replaceable' | 'fixed'): Promise<RestoreCluster> {
+async function recovered(
+  t: Test,
+  more: ServiceSpec,
+  files?: 'replaceable' | 'fixed',
+  Hostname = 'm1',
+): Promise<RestoreCluster> {
   const r = await RestoreCluster.start(t)
   const { c } = r
   for (const id of OLD_NODES) {
@@ -60,6 +66,9 @@ async function recovered(t: Test, more: ServiceSpec, files?: 'replaceable' | 'fi
     ...objects.flatMap((one) =>
       one.kind === 'volume' ? updateTo({ ...one, meta: c.store.get('volume', one.id)!.meta }) : [],
     ),
+    ...objects.flatMap((one) =>
+      one.kind === 'repository' ? updateTo({ ...requireRepository(c.store), recovery: one.recovery! }) : [],
+    ),
     ...OLD_NODES.map((id) => ({ kind: 'remove', objectKind: 'node', id }) as const),
   ])
   if (files) {
@@ -72,7 +81,7 @@ async function recovered(t: Test, more: ServiceSpec, files?: 'replaceable' | 'fi
   await c.clock.advance(30_000)
   t.equal(running(r), 0, 'no task starts before its restore')
   await c.changeNode('m1', ({ description }) => ({
-    description: { ...description, VolumeProblem: '', ResticProblem: '' },
+    description: { ...description, Hostname, VolumeProblem: '', ResticProblem: '' },
   }))
   await c.clock.advance(120_000)
   return r
@@ -101,6 +110,9 @@ t.test("only a label includes the system's files and users' keys", async (t) => 
     const labelled = await named(`labelled${at}`, binding(path, { Labels: { 'io.swarmctl.backup.binds': 'true' } }))
     t.same(labelledFolders(c.store, labelled, 1), [path])
   }
+  await named('typo', binding('/srv/typo', { Labels: { 'io.swarmctl.backup.binds': '/data' }, ...GLOBAL }))
+  await c.clock.advance(10_000)
+  t.match(bindReason(c.store, 'n1', '/srv/typo'), 'io.swarmctl.backup.binds=/data')
   t.same(defaultFolders(await named('app', binding('/etc/shop')), 1), ['/etc/shop'])
 })
 
@@ -119,6 +131,17 @@ t.test('status names the files that the backup has replaced, and the way back', 
   const r = await recovered(t, {}, 'replaceable')
   t.equal(running(r), 1)
   t.match(status(r), /m1 had files at .*mv -T '\/srv\/my shop\.replaced-[\d-]+' '\/srv\/my shop'`.*--force web`/)
+  const folder = record(r.c, 'm1', PATH)
+  const keptAs = '/srv.replaced-20270101-000000/my shop'
+  await r.c.write([updated(folder, { restored: { ...folder.restored!, keptAs } })])
+  t.match(status(r), `\`test -e '${keptAs}' && mv -T '${PATH}' `, 'within an outer folder')
+  await r.request((context) => dismissNotices(context, folder.id))
+  t.equal(status(r), '')
+})
+
+t.test('a machine with a former host name gets the folder that it has had', async (t) => {
+  const r = await recovered(t, THREE, undefined, 'n3')
+  t.equal(r.marks('m1', PATH), 'a@n3')
 })
 
 t.test('a replica waits beside files that must stay, until the printed command chooses them', async (t) => {

@@ -103,6 +103,13 @@ t.test('a folder that another stack uses too is restored only by its path', asyn
   t.equal(r.marks('n1', PATH), 'a@n1')
 })
 
+t.test('the restore of a folder names the service whose inner folder it sets back', async (t) => {
+  const r = await start(t, service([bind(PATH)]), service([bind(PART), DB]))
+  await r.backUp('a', ({ spec }) => (spec.Name === PATH ? { earlierMs: 1000 } : {}))
+  const { Notes } = await r.begin({ Name: `${PATH}/`, DryRun: true })
+  t.match(Notes.join('\n'), `n1/${PART} is a part of it, so shop_other is set back too`)
+})
+
 t.test("a folder whose snapshot names another stack does not keep a deployer from the stack's volume", async (t) => {
   const r = await start(t, service([bind(PATH), DB]))
   await r.backUp('a', ({ spec }) => (spec.Name === PATH ? { stack: 'removed' } : {}))
