@@ -202,6 +202,34 @@ t.test('a folder that is given up stays so, although its last task still runs', 
   t.same([places(), store.volumesNamed(WIKI).map(({ nodeId }) => nodeId)], ['wiki@n2', ['n2']])
 })
 
+t.test('a folder that is given up stays so while the replica still waits for a volume', async (t) => {
+  const spec = service('wiki', `${WIKI} index`, { Labels: { 'io.swarmctl.binds': 'stay' } })
+  const { cluster, clock, store, command, settle } = await start(spec)
+  const TaskTemplate = { ...spec.TaskTemplate, Placement: { Constraints: ['node.id==n2'] } }
+  await command(changeService(cluster, 'wiki', () => ({ ...spec, TaskTemplate })))
+  await settle()
+  t.equal(await command(removeVolume(cluster.maintenance(), `n1/${WIKI}`, true)), '')
+  await clock.wait(cluster.elect(), SETTLE_MS)
+  await settle()
+  t.same(store.volumesNamed(WIKI), [])
+})
+
+t.test('an old folder whose disk was missing is renamed when that is back', async (t) => {
+  const path = '/mnt/disk/wiki'
+  const { clock, store, n1, move, settle } = await start(service('wiki', path))
+  await move(path)
+  for (let ms = 0; ms < SETTLE_MS && store.volumesNamed(path)[0]?.move?.phase !== 'installing'; ms++)
+    await clock.advance(1)
+  n1.powerOff()
+  await settle()
+  n1.folders.unmount()
+  n1.powerOn()
+  await settle()
+  n1.folders.mount()
+  await settle()
+  t.same([store.volumesNamed(path)[0]?.nodeId, n1.folders.at(path)], ['n2', undefined])
+})
+
 t.test('a wait offers no move of a folder whose disk is missing', async (t) => {
   const { store, n1, scale, settle, setAvailability } = await start(service('wiki', '/mnt/disk/wiki'))
   await scale(0, 'wiki')

@@ -52,6 +52,11 @@ export function lastStarted(view: StoreView, serviceId: string, slot: number): T
   return last && ran.includes(last.status.state) ? last : undefined
 }
 
+/** A running task with a successor claims no folder anew, because the operator may have given it up to let that one start elsewhere. */
+export function hasSuccessor(view: StoreView, { id, serviceId, slot }: Task): boolean {
+  return newest(view.tasksOfSlot(serviceId, slot))?.id !== id
+}
+
 /**
  * Equal on two nodes if they have the same small contents at the path, or share a large folder. Empty if the node cannot tell. For a node
  * that is down, its last report counts.

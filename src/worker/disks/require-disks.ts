@@ -1,5 +1,5 @@
-// Refuses the commands that would read a folder whose disk is missing. They would take the empty mount point for the data, and a backup
-// would store it as the newest snapshot.
+// Refuses the commands that would read or rename a folder whose disk is missing. They would take the empty mount point for the data: a
+// backup would store it as the newest snapshot, and a moved folder would return with its disk.
 
 import type { NodeCommand } from '../../api/messages/node-command.ts'
 import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
@@ -21,7 +21,7 @@ export async function requireDisks(disks: Pick<FolderDisks, 'findAbsent'>, comma
 }
 
 function namesRead(command: NodeCommand): readonly string[] {
-  if (command.kind === 'send') return [command.volume.name]
+  if (command.kind === 'send' || command.kind === 'rename') return [command.volume.name]
   if (command.kind === 'hold') return command.volumes.map(({ name }) => name)
   return command.kind === 'store-volumes' ? command.volumes.map(({ source }) => source.name) : []
 }

@@ -149,7 +149,9 @@ async function move(world: FolderWorld, from: CaseNode, to: CaseNode): Promise<v
   const refusal = await world.move(from, world.source, to.name)
   const isFirst =
     world.given.steps[0]?.kind === 'move' && world.given.steps.filter(({ kind }) => kind === 'move').length === 1
-  const isFree = world.ledger.owned.some(({ node }) => node === from) && !to.volumes.contentsOf(world.source)?.length
+  const isFree =
+    world.ledger.owned.some(({ node, last }) => node === from && last.name === world.source) &&
+    !to.volumes.contentsOf(world.source)?.length
   if (refusal && isFirst && isFree && ties(world.given) && world.source !== MOUNT_POINT)
     world.breach('act-wins', `\`volume move\` is refused: ${refusal}`)
 }

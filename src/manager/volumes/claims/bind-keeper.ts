@@ -14,7 +14,14 @@ import { parseTime } from '../../../lib/time/clock.ts'
 import type { Controller, Decision, ReconcileContext } from '../../loop/controller.ts'
 import { ageMs, endOfWait } from '../../loop/waits.ts'
 import type { StoreEvent, StoreView } from '../../store/types.ts'
-import { hasSameFolder, isOnShare, isSharedPath, lastStarted, writtenPaths } from '../../tasks/bind-data.ts'
+import {
+  hasSameFolder,
+  hasSuccessor,
+  isOnShare,
+  isSharedPath,
+  lastStarted,
+  writtenPaths,
+} from '../../tasks/bind-data.ts'
 import { nodeMeets, nodeSuitsTask, serviceConstraints } from '../../tasks/constraint.ts'
 import { backedUpFolders } from '../../tasks/default-folders.ts'
 import {
@@ -32,7 +39,7 @@ import {
 import { slotOf } from '../../tasks/mount-settings.ts'
 import { isRefused } from '../../tasks/refused-node.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
-import { hasEnded, isDown, isLive, isReadyAndActive, isRunning, newest } from '../../tasks/slots.ts'
+import { hasEnded, isDown, isLive, isReadyAndActive, isRunning } from '../../tasks/slots.ts'
 import { storedFolders } from '../../tasks/stored-folders.ts'
 import { isOfPresentHistory } from '../records/history.ts'
 import { mountedNames, volumeOfSlot } from '../records/volume-users.ts'
@@ -206,12 +213,10 @@ function recordBackedUp(view: StoreView, edits: FolderEdits, service: Service, t
   const node = view.get('node', task.nodeId)
   const mounted = mountedNames(task).map(({ name }) => name)
   const isReplica = !isGlobal(service.spec)
-  // The operator may have given the folder up to let that successor start elsewhere.
-  const hasSuccessor = newest(view.tasksOfSlot(service.id, task.slot))?.id !== task.id
   for (const name of isReplica ? storedFolders(service, task.slot) : backedUpFolders(view, service, task.slot)) {
     if (isDown(node) || isSharedPath(node, pathOfFolder(name)) || !mounted.includes(name)) continue
     if (!isReplica) edits.visit(task, name)
-    else if (!volumeOfSlot(view, task, name) && !hasSuccessor) edits.claim(task, name)
+    else if (!volumeOfSlot(view, task, name) && !hasSuccessor(view, task)) edits.claim(task, name)
   }
 }
 

@@ -11,6 +11,7 @@ import { groupBy } from '../../../lib/collections/group-by.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import type { Change, StoreView } from '../../store/types.ts'
+import { hasSuccessor } from '../../tasks/bind-data.ts'
 import { isLive, mayRun } from '../../tasks/slots.ts'
 import { newVolume, presentGuest, removed, updated } from '../claims/binding.ts'
 import { historyOf, isUnheard } from '../records/history.ts'
@@ -47,7 +48,10 @@ export function unboundTasks(view: StoreView, nodeId: string): readonly Task[] {
         mayRun(task) &&
         hasLastingSlot(view, task) &&
         !isUnheard(view, nodeId) &&
-        trackedMounts(view, task).some(({ name, writes }) => writes && !claimOf(view, task, name)?.since),
+        trackedMounts(view, task).some(
+          ({ name, writes, isBind }) =>
+            writes && !claimOf(view, task, name)?.since && !(isBind && hasSuccessor(view, task)),
+        ),
     )
 }
 
