@@ -9,6 +9,7 @@ import { createOneOff, oneOffJson } from '../../src/manager/control/services/one
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { tasksMounting } from '../../src/manager/volumes/records/volume-users.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { keep, places, random, record, spec, waitText } from './support/volume-cluster.ts'
@@ -342,6 +343,18 @@ t.test("a job runs on the data of another service's bind mount, or says why it w
   t.match(await placeOfJob(c, 'late', spec([READ])), 'has written to /srv/db on node n3, which is down')
   await report(c, 'n2', 'network')
   t.equal(await placeOfJob(c, 'mounted', spec([READ])), 'n2')
+})
+
+t.test("a job does not run on an empty folder after the removal of the writer's node", async (t) => {
+  const c = await startOnLast()
+  await c.write([updated(record(c, 'n3', '/srv/db'), { hadContents: true })])
+  await c.takeDown('n3')
+  await c.write([{ kind: 'remove', objectKind: 'node', id: 'n3' }])
+  for (const id of ['n1', 'n2'])
+    await c.changeNode(id, ({ description }) => ({
+      description: { ...description, BindContents: { '/srv/db': EMPTY_FOLDER } },
+    }))
+  t.match(await placeOfJob(c, 'dump', spec([READ])), '/srv/db on a node that was removed')
 })
 
 t.test('a job that binds a parent waits while the disk of the folder is missing', async (t) => {

@@ -346,6 +346,18 @@ for (const isCutOff of [false, true])
     t.match(store.volumesNamed(WIKI), [{ nodeId: 'n2', slots: [{ isChosen: undefined }] }])
   })
 
+t.test('a choice outlasts the return of the node that was down', async (t) => {
+  const { n1, use, copy, scale, settle, places } = await start(service('wiki', WIKI))
+  n1.powerOff()
+  await scale(0, 'wiki')
+  await copy(WIKI)
+  t.equal(await use(), '')
+  n1.powerOn()
+  await settle()
+  await scale(1, 'wiki')
+  t.equal(places(), 'wiki@n2')
+})
+
 t.test('a copy by hand must have the folders that a move takes along', async (t) => {
   const [part, extra] = [`${WIKI}/uploads`, '/srv/extra']
   const { n2, use, copy, scale, settle, places } = await start(

@@ -16,8 +16,9 @@ import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { folderMark, hasDefaultBindRules, hasSameFolder, isSharedPath } from '../tasks/bind-data.ts'
+import { folderMark, hasDefaultBindRules, hasSameFolder, isSharedPath, lacksContents } from '../tasks/bind-data.ts'
 import { nodeSuitsService, nodeSuitsTask } from '../tasks/constraint.ts'
+import { hadContents } from '../tasks/folder-ties.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isGlobal, isJobService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
@@ -72,21 +73,45 @@ export function sharedBindFilter(view: StoreView, task: Task): Filter | undefine
     const places = need.places.filter(({ node }) => nodeSuitsTask(node, task))
     return places.length > 0 ? [{ ...need, places }] : []
   })
-  if (needs.length === 0) return undefined
+  const lost = lostShare(view, task)
+  if (needs.length === 0 && !lost) return undefined
+  const lacksLost = (node: Node): boolean => lost !== undefined && lacksContents(node, lost.own.path)
   const unmetOn = (node: Node): Need | undefined => needs.find((need) => !isMet(need, node))
   const reason = (info: NodeInfo): string => {
-    const { own, places } = unmetOn(info.node) ?? needs[0]!
-    const { node, source } = places[0]!
-    const state = lacksPart(node, own) ? ', whose disk is missing' : closedText(node)
-    return `another service has written to ${source.path} on node ${node.description.Hostname || node.id}${state}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
+    const need = unmetOn(info.node) ?? needs[0]
+    const place = need ? placeText(need) : `${lost?.other.path} on a node that was removed`
+    return `another service has written to ${place}; the job's label ${BINDS_LABEL}=anywhere runs it without that data`
   }
   return {
-    check: ({ node }) => !unmetOn(node),
+    check: ({ node }) => !unmetOn(node) && !lacksLost(node),
     what: 'data of a bind mount not available',
     explain: (nodes) => `data of a bind mount not available on ${countText(nodes, 'node')}`,
     reason,
     dependsOnTasks: true,
   }
+}
+
+function placeText({ own, places }: Need): string {
+  const { node, source } = places[0]!
+  const state = lacksPart(node, own) ? ', whose disk is missing' : closedText(node)
+  return `${source.path} on node ${node.description.Hostname || node.id}${state}`
+}
+
+/** A folder of the job whose writer has its data only on a node that was removed by force. */
+function lostShare(view: StoreView, task: Task): Share | undefined {
+  const isLost = (share: Share): boolean =>
+    view
+      .volumesOfService(share.service.spec.Name ?? '')
+      .some(
+        (record) =>
+          overlaps(record.spec.Name, share.other.path) &&
+          hadContents(record) &&
+          !view.get('node', record.nodeId) &&
+          !record.retiredNode,
+      ) &&
+    share.other.holdsData &&
+    nodesWithData(view, share).length === 0
+  return task.nodeId === '' && runsAsJob(view, task) ? sharesOf(view, task).find(isLost) : undefined
 }
 
 /** The notice for a job that runs apart from what another service has written to its bind sources; otherwise undefined. */

@@ -5,7 +5,7 @@ import type { ImageCommand } from '../../api/images/commands.ts'
 import type { FetchCommand } from '../../api/images/next-image.ts'
 import type { NodeCommand } from '../../api/messages/node-command.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
-import { isFolder } from '../../api/mounts/stored-folders.ts'
+import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import { ALIVE_EVERY_MS } from '../../api/volumes/commands.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
@@ -22,7 +22,7 @@ export type NodeImages = (command: ImageCommand, bytes: Duplex, signal: AbortSig
 /** The parts of the worker that execute commands. If one is undefined, the commands that need it are refused as unknown. */
 export interface CommandParts {
   readonly volumes?: NodeVolumes | undefined
-  readonly disks?: Pick<FolderDisks, 'findAbsent' | 'forget' | 'writers'> | undefined
+  readonly disks?: Pick<FolderDisks, 'findAbsent' | 'forget' | 'look' | 'writers'> | undefined
   readonly images?: NodeImages | undefined
   readonly backups?: NodeBackups | undefined
   readonly executor?: Pick<Executor, 'fetchImage'> | undefined
@@ -44,7 +44,11 @@ export async function serveCommand(
     try {
       link = 'link' in command && command.link !== undefined ? known(parts.links).take(command.link) : undefined
       if (parts.disks) await requireDisks(parts.disks, command)
-      tunnel.sendNote({ kind: 'done', result: await apply(parts, command, tunnel, link ?? tunnel, running) })
+      const result = await apply(parts, command, tunnel, link ?? tunnel, running)
+      // The folder may have to be renamed again before any task has run on it, which needs its disk.
+      if (command.kind === 'install' && isFolder(command.volume.name))
+        await parts.disks?.look([pathOfFolder(command.volume.name)])
+      tunnel.sendNote({ kind: 'done', result })
     } catch (error) {
       // After an abort, just close the tunnel, so the leader retries. A clean end would make the other node accept partial data.
       if (running.aborted) return

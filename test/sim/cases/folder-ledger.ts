@@ -42,8 +42,9 @@ export interface Owned {
   readonly last: Write
   /** where it was written */
   readonly node: CaseNode
-  readonly taskId: string
 }
+
+const KEPT = /\.(moved|lost|replaced|unused)-.*/
 
 export class FolderLedger {
   readonly #given: FolderCase
@@ -57,8 +58,8 @@ export class FolderLedger {
   readonly #chosen = new Map<string, (node: CaseNode, found: readonly Write[]) => boolean>()
   /** the tasks that run on a sibling's data, each with the name of that data */
   readonly #borrowers = new Set<string>()
-  /** the ids of the tasks, in the order of their starts */
-  readonly #started: string[] = []
+  /** in the order of their first starts */
+  readonly #started: { readonly task: Task; readonly node: CaseNode }[] = []
   /** the writes to folders that the operator has not deleted */
   readonly #lasting = new Map<string, Write>()
 
@@ -92,7 +93,13 @@ export class FolderLedger {
     const keys = this.#keys(
       (one) => dataName(one.last.name) === dataName(name) && (one.node === node || this.homesOf(one).includes(node)),
     )
-    const added = keys.filter((key) => !this.#givenUp.has(key))
+    // A program may write only when it stops.
+    const running = [...node.volumes.running.values()].filter((task) =>
+      dataMounts(task).some((one) => one.name === name && one.writes),
+    )
+    const added = [...keys, ...running.map(({ serviceName, slot }) => keyOf(serviceName, slot, name))].filter(
+      (key) => !this.#givenUp.has(key),
+    )
     for (const key of added) this.#givenUp.add(key)
     return () => {
       for (const key of added) this.#givenUp.delete(key)
@@ -101,7 +108,7 @@ export class FolderLedger {
 
   /** `volume use`, or a restore of these writes. Returns a function that takes the act back, for a refusal. */
   choose(node: CaseNode, name: string, writes = node.volumes.contentsOf(name)): () => void {
-    const [keys, last] = [this.#keys((one) => one.last.name === name), writes?.at(-1)]
+    const [keys, last] = [this.#keys((one) => one.last.name === name.replace(KEPT, '')), writes?.at(-1)]
     for (const key of keys) this.#chosen.set(key, (at, found) => (last ? has(found, last) : at === node))
     return () => {
       for (const key of keys) this.#chosen.delete(key)
@@ -138,7 +145,8 @@ export class FolderLedger {
 
   #starts(node: CaseNode, task: Task): void {
     const { serviceName, slot, id } = task
-    this.#started.push(id)
+    if (!this.#started.some((one) => one.task.id === id)) this.#started.push({ task, node })
+    if (this.#isSuperseded(node, task)) return
     for (const { name, writes } of dataMounts(task)) {
       const found = node.volumes.contentsOf(name) ?? []
       const what = `${serviceName}.${slot} starts on ${node.name} with ${found.length} writes in ${name}`
@@ -159,18 +167,24 @@ export class FolderLedger {
       const lendsEmpty = isFolder(name) && this.#given.data.endsWith('stop') && hasSibling(node, task)
       if (this.#chosen.get(key)?.(node, found)) this.#chosen.delete(key)
       else if (this.#isRuledOut(task, own)) continue
-      // A known limit: a node without a leader resumes a task whose successor has run elsewhere.
-      else if (this.#started.indexOf(id) < this.#started.indexOf(own.taskId)) this.#borrowers.add(`${id} ${name}`)
       else if (this.#mayBorrow(name) && (siblings.some(({ last }) => has(found, last)) || lendsEmpty))
         this.#borrowers.add(`${id} ${name}`)
       else this.#breach('own-data', `${what}, without its last one on ${own.node.name}`)
     }
   }
 
-  #writes(node: CaseNode, { id, serviceName: service, slot }: Task, last: Write): void {
+  #writes(node: CaseNode, task: Task, last: Write): void {
+    const { id, serviceName: service, slot } = task
     if (isFolder(last.name)) this.#lasting.set(`${last.id} ${last.name}`, last)
-    if (!this.#borrowers.has(`${id} ${last.name}`))
-      this.#owned.set(keyOf(service, slot, last.name), { service, slot, last, node, taskId: id })
+    if (!this.#borrowers.has(`${id} ${last.name}`) && !this.#isSuperseded(node, task))
+      this.#owned.set(keyOf(service, slot, last.name), { service, slot, last, node })
+  }
+
+  /** A known limit: a node without a leader runs a task whose successor has started elsewhere. That start was checked. */
+  #isSuperseded(node: CaseNode, { id, serviceId, slot }: Task): boolean {
+    return this.#started
+      .slice(this.#started.findIndex(({ task }) => task.id === id))
+      .some((one) => one.node !== node && one.task.serviceId === serviceId && one.task.slot === slot)
   }
 
   /** Only a constraint on the host name comes from a later deployment. */
@@ -204,5 +218,5 @@ function keyOf(service: string, slot: number, name: string): string {
 
 /** An image's `VOLUME` is the same data under whatever name the container gets there. */
 function dataName(name: string): string {
-  return name.includes('anon') && !/\.(moved|lost|replaced|unused)-/.test(name) ? 'image' : name
+  return name.includes('anon') && !KEPT.test(name) ? 'image' : name
 }

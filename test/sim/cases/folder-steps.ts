@@ -135,7 +135,7 @@ async function redeploy(world: FolderWorld, name: string): Promise<void> {
   const { Mode = {}, TaskTemplate: { Placement = {} } = {} } = world.service.spec
   await remove(world, world.main)
   await world.settle()
-  if (name !== world.main) world.ledger.rename(world.main, name, Mode.Replicated?.Replicas === 1)
+  if (name !== world.main) world.ledger.rename(world.main, name, (Mode.Replicated?.Replicas ?? 0) <= 1)
   world.main = name
   const spec = mainSpec(world.given, name)
   await deploy(world, { ...spec, Mode, TaskTemplate: { ...spec.TaskTemplate, Placement } })

@@ -41,7 +41,8 @@ export async function endWaits(world: FolderWorld): Promise<void> {
     const who = `${task.serviceName}.${task.slot}`
     const text = textOf(world, task)
     world.trace(`${who} waits: ${text}`)
-    if (tried.size > 0 && text.includes('bind source path does not exist') && createSource(world, task)) continue
+    const isFree = tried.size > 0 || given.label === 'binds=anywhere'
+    if (isFree && text.includes('bind source path does not exist') && createSource(world, task)) continue
     if (!hasRoom(world, task)) {
       const closed = members.find((node) => !isOpen(world, node))
       if (!closed) return
@@ -96,7 +97,11 @@ async function waiting(world: FolderWorld): Promise<Task | undefined> {
 }
 
 /** The open nodes that the task's constraints and its siblings leave it. */
-function roomFor(world: FolderWorld, { spec: { Placement }, serviceId }: Task): readonly CaseNode[] {
+function roomFor(
+  world: FolderWorld,
+  { spec: { Placement }, serviceId }: Task,
+  getsSource = false,
+): readonly CaseNode[] {
   const isTaken = ({ name }: CaseNode): boolean =>
     Placement?.MaxReplicas === 1 &&
     world.cluster.store.tasksOfNode(name).some((one) => one.serviceId === serviceId && one.status.state === 'running')
@@ -105,7 +110,7 @@ function roomFor(world: FolderWorld, { spec: { Placement }, serviceId }: Task): 
       isOpen(world, node) &&
       !isTaken(node) &&
       !Placement?.Constraints?.includes(`node.hostname!=${node.name}`) &&
-      (world.given.isCreated || !isFolder(world.source) || node.folders.at(world.source)),
+      (getsSource || world.given.isCreated || !isFolder(world.source) || node.folders.at(world.source)),
   )
 }
 
@@ -170,7 +175,7 @@ function remedyOf(world: FolderWorld, task: Task, line: string): Remedy | undefi
   const { node, name, reference } = place
   if (line.startsWith('volume use')) return () => world.use(node, name)
   if (line.startsWith('volume move')) {
-    const others = roomFor(world, task).filter((one) => one !== node)
+    const others = roomFor(world, task, isFolder(name)).filter((one) => one !== node)
     const targets = /^NODE2?$/.test(last) ? others.map((one) => one.name) : [last]
     if (targets.length === 0) return undefined
     // An operator whose move is refused for one node tries the next.

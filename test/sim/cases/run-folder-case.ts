@@ -67,6 +67,8 @@ async function play(world: FolderWorld): Promise<void> {
     if (world.failure) return
   }
   await endWaits(world)
+  // A rename that has failed is repeated after 30 s.
+  await world.settle()
   world.ledger.checkFolders()
   checkOldFolders(world)
 }

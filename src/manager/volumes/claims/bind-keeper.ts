@@ -163,7 +163,7 @@ function follow(view: StoreView, edits: FolderEdits, service: Service, task: Tas
     (record.nodeId !== node.id &&
       (isReplacing(record) ||
         (claim.foundIndex !== undefined && !isOfPresentHistory(view, task)) ||
-        (!isCurrent(task) && task.statusVersion < record.meta.version)))
+        (!isCurrent(task) && (claim.isChosen === true || task.statusVersion < record.meta.version))))
   const folders = claimedFolders(view, task)
   for (const folder of folders) {
     const claims = own.filter((one) => one.folder.path === folder.path)
