@@ -126,7 +126,7 @@ function hasCause(world: FolderWorld): boolean {
   const isBarred = (node: CaseNode): boolean =>
     !isOpen(world, node) || (!yields && constraints.includes(`node.hostname!=${node.name}`))
   const tying = ledger.owned.filter(({ last }) => ties(given) || !isFolder(last.name))
-  const alwaysTies = ties(given) && given.label !== 'none'
+  const alwaysTies = (ties(given) && given.label !== 'none') || given.company === 'volume'
   if (alwaysTies && tying.length === 0) return world.members.some(isBarred) || world.members.length < 3
   return tying.some((one) => ledger.homesOf(one).some(isBarred)) || (ties(given) && world.members.length < 3)
 }
@@ -140,7 +140,12 @@ function textOf({ cluster: { store }, clock }: FolderWorld, { serviceName, statu
 }
 
 function commandsIn(text: string): readonly string[] {
-  const found = [...text.matchAll(/`swarmctl ([^`]+)`|label (io\.swarmctl\.\w+=anywhere)/g)]
+  // The second command of such a pair works only after the first.
+  const found = [
+    ...text
+      .replace(/after (`[^`]+`), `[^`]+`/g, '$1')
+      .matchAll(/`swarmctl ([^`]+)`|label (io\.swarmctl\.\w+=anywhere)/g),
+  ]
   return [...new Set(found.map(([, command, label]) => command?.replaceAll("'", '') ?? `--label-add ${label}`))]
 }
 
@@ -198,6 +203,7 @@ function remedyOf(world: FolderWorld, task: Task, line: string): Remedy | undefi
     return () => {
       world.named.add(name)
       world.named.add(world.source)
+      for (const { spec } of cluster.store.servicesMounting(name)) ledger.release(spec.Name ?? '')
       ledger.release(service)
       return world.command(line, async () => {
         const plan = await restoreVolumes(cluster.maintenance(), { Name: reference, DryRun: true })

@@ -90,6 +90,8 @@ export class SimulatedVolumes implements NodeVolumes {
   readonly #captured = new Map<string, Lineage | undefined>()
   /** the ids of the copies that have become folders, until they are dropped */
   readonly #installed = new Set<string>()
+  /** The mount of a running container follows its directory. */
+  readonly #movedTo = new Map<string, string>()
   readonly #freezes = new Set<readonly string[]>()
   /** by name of a frozen volume, if its containers go on before all is sent */
   readonly #readers = new Map<string, PauseReaders>()
@@ -109,6 +111,7 @@ export class SimulatedVolumes implements NodeVolumes {
       if (!old || this.volumes.get(name)?.writes.length) return
       this.volumes.set(name, { stamp: this.volumes.get(name)?.stamp ?? random.id(), labels, writes: old.writes })
       this.volumes.set(from, { ...old, writes: [] })
+      this.#movedTo.set(from, name)
     }
     engine.onState = (task, state) => {
       for (const { name, labels } of state === 'exited' ? [] : dataMounts(task).filter(({ isBind }) => !isBind)) {
@@ -446,7 +449,7 @@ export class SimulatedVolumes implements NodeVolumes {
     const moment = { id: this.#random.id(), wallMs: this.#clock.wallMs() }
     for (const name of writtenBy(task)) {
       const write = { ...moment, name }
-      this.volumes.get(name)?.writes.push(write)
+      this.volumes.get(this.#movedTo.get(name) ?? name)?.writes.push(write)
       this.#foldersFor(name)?.write(name, write)
       this.onWrite(task, write)
     }
