@@ -10,8 +10,6 @@ exec 9>"$release/packages.lock"
 flock 9
 
 if [ ! -d "$release/packages" ]; then
-  mkdir -p "$release/.build"
-  ln -sfn ../../.. "$release/.build/tools"
   ln -sfn tools/node "$release/.build/node" # where older commits keep it
   "$release/scripts/package.sh" "$(dpkg --print-architecture)" >/dev/null
   mv "$release/dist/packages" "$release/packages"

@@ -15,9 +15,9 @@ if [ ! -d "$kept" ]; then
   mkdir "$kept.new"
   git archive "$commit" | tar -x -C "$kept.new"
   (cd "$kept.new" && npm ci --include=dev --ignore-scripts --no-audit --no-fund && node scripts/bundle.mjs && rm -r node_modules) >&2
-  # Its `cluster upgrade` looks for the hosts' Node.js there, and a lab cannot reach npm.
-  mkdir -p "$kept.new/.build/tools"
-  ln -s ../../../../node "$kept.new/.build/tools/node"
+  # Its `cluster upgrade` and its packaging look for Node.js there, and a lab cannot reach npm.
+  mkdir -p "$kept.new/.build"
+  ln -s ../../.. "$kept.new/.build/tools"
   mv "$kept.new" "$kept"
 fi
 echo "$kept"
