@@ -19,6 +19,7 @@ import { BoundedClock } from '../sim/cases/bounded-clock.ts'
 import { CaseCluster } from '../sim/cases/case-cluster.ts'
 import type { CaseNode } from '../sim/cases/case-node.ts'
 import { changeNode, changeService, rebalance } from '../sim/cases/perform.ts'
+import { quickTest, soakTest } from '../support/soak.ts'
 
 const WIKI = '/srv/wiki'
 const SETTLE_MS = 40_000
@@ -456,7 +457,8 @@ const STEPS: Readonly<Record<string, (folder: Volume, target: CaseNode) => boole
 }
 
 for (const [step, isReached] of Object.entries(STEPS)) {
-  t.test(`a power cut or a stop at the step "${step}" leaves one folder, with all writes`, async (t) => {
+  const test = step === 'installed' ? quickTest : soakTest
+  test(`a power cut or a stop at the step "${step}" leaves one folder, with all writes`, async (t) => {
     for (const [victim, offMs] of [
       ['n1', 2_000],
       ['n1', 90_000],
