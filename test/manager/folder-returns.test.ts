@@ -3,6 +3,7 @@
 import t from 'tap'
 import { LEVELS, OLDEST_LEVEL } from '../../src/api/feature-levels.ts'
 import type { Volume } from '../../src/api/objects.ts'
+import type { Labels } from '../../src/api/spec.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { bindDataProblems } from '../../src/manager/problems/bind-data.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
@@ -79,6 +80,19 @@ t.test('a constraint that has not released a database at level 17 does not at le
   await places(c)
   await setLevel(c, LEVELS.folderData)
   t.not(await places(c), 'n2')
+})
+
+t.test('a node that fails one constraint, and later another that it had met, releases no folder', async (t) => {
+  const c = await startDatabase()
+  const label = (id: string, Labels: Labels) => c.changeNode(id, (node) => ({ spec: { ...node.spec, Labels } }))
+  for (const id of ['n1', 'n2']) await label(id, { a: 'yes', b: 'yes' })
+  await constrain(c, 'node.labels.a==yes')
+  await places(c)
+  await label('n1', { b: 'yes' })
+  await constrain(c, 'node.labels.a==yes', 'node.labels.b==yes')
+  await places(c)
+  await label('n1', {})
+  t.equal(await places(c), '')
 })
 
 t.test('a replica prefers the node with its logs, and leaves it without a note', async (t) => {

@@ -141,7 +141,7 @@ export interface VolumeSlot {
   /** Only for the source of a bind mount: the data directory, if the node has found the slot's last task to be a database server. */
   readonly database?: string
   /**
-   * Only for the source of a bind mount: the service's constraints when the folder's node last met them all. If the node fails one of
+   * Only for the source of a bind mount: the constraints that the folder's node has met since it last met them all. If the node fails one of
    * these, the node has changed. If it fails another, a deployment has ruled it out.
    */
   readonly constraints?: readonly string[]

@@ -109,9 +109,9 @@ function review(view: StoreView, edits: FolderEdits, service: Service, nowMs: nu
       const slot = slotOf(service, claim.slot)
       // Below level 18 no constraint releases a database, and the rise of the level must not do so afterwards.
       const isHeld = !hasFeature(view.cluster(), 'folderData') && isOfDatabase(view, slot, record)
-      const isMet = isHeld || (node && nodeMeets(node, constraints))
-      const met = isMet ? constraints.map(({ text }) => text) : metConstraints(view, slot, claim)
-      edits.put(record, { ...claim, constraints: met })
+      const met = constraints.filter((one) => isHeld || (node && nodeMeets(node, [one]))).map(({ text }) => text)
+      const earlier = node && met.length === constraints.length ? [] : metConstraints(view, slot, claim)
+      edits.put(record, { ...claim, constraints: [...new Set([...earlier, ...met])] })
       const { folder } = folderClaims(view, slot).find((one) => one.record === record) ?? {}
       if (isReplacing(record) || !folder) continue
       if (isOnShare(view, node, path)) edits.forget(record, claim)
