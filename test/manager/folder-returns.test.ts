@@ -92,6 +92,7 @@ t.test('a node that fails one constraint, and later another that it had met, rel
   await constrain(c, 'node.labels.a==yes', 'node.labels.b==yes')
   await places(c)
   await label('n1', {})
+  await c.kill(c.running('db')[0]!)
   t.equal(await places(c), '')
 })
 
