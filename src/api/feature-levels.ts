@@ -38,6 +38,8 @@ export const LEVELS = {
   sharedVolumes: 18,
   /** A leader of 0.9.0 would start a database on a fresh volume of its image. */
   imageDatabases: 18,
+  /** A leader of 0.9.0 would forget what Compose has had of a project. */
+  movedIn: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -64,6 +64,8 @@ export const LIMITS = {
   loginCharacters: 16 * KIB,
   /** RBAC exceptions of each kind for one stack: networks, hosts, ports and folders. */
   stackExceptions: 200,
+  /** The paths of one project whose data Compose had on a node. */
+  composeFolders: 500,
   /** The unpacked size of an image from `--build`, per platform. */
   builtImageBytes: 20 * 1024 * MIB,
   /** Layers per image. The Docker Engine accepts no more. */

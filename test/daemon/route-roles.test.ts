@@ -126,6 +126,7 @@ const OPEN: Readonly<Record<string, Open>> = {
   'GET /swarmd/volumes': { to: EVERYBODY, query: '?refresh=1', lists: 'idSTACKvolume' },
   'GET /swarmd/volumes/{id}': { to: EVERYBODY, id: 'idSTACKvolume' },
   'POST /swarmd/stacks/{id}/plan': { to: DEPLOYERS, id: 'STACK', body: wanted, namesStack: true },
+  'GET /swarmd/stacks/{id}/moved-in': { to: EVERYBODY, id: 'STACK', absent: 200 },
   'GET /swarmd/stacks/{id}/releases': { to: EVERYBODY, id: 'STACK', absent: 200 },
   'GET /swarmd/stacks/{id}/releases/{number}': { to: EVERYBODY, id: 'STACK', query: '?specs=1' },
   'POST /swarmd/stacks/{id}/releases': {

@@ -1,5 +1,6 @@
 // What the store keeps for RBAC: users, and the resources outside a stack that its deployers may use (exceptions).
 
+import type { MovedIn } from './moved-in.ts'
 import type { Rights } from './rights.ts'
 
 export interface UserCertificate {
@@ -41,4 +42,5 @@ export interface Exceptions {
 export interface StackRecord {
   readonly name: string
   readonly exceptions: Exceptions
+  readonly movedIn?: MovedIn
 }

@@ -4,14 +4,18 @@ import { OLDEST_LEVEL } from '../../api/feature-levels.ts'
 import type { FeatureLevelJson } from '../../api/responses/feature-level-json.ts'
 import { type ApiClient, DaemonError, isUnknownRoute } from './client.ts'
 
-/** A swarmd of 0.9.0 does not know the request, and then has OLDEST_LEVEL. */
 export async function featureLevel(client: ApiClient): Promise<number> {
+  return (await unlessTooOld(client.json<FeatureLevelJson>('GET', '/swarmd/feature-level')))?.Level ?? OLDEST_LEVEL
+}
+
+/** undefined if the daemon is a swarmd of 0.9.0, which does not know the request. */
+export async function unlessTooOld<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
-    return (await client.json<FeatureLevelJson>('GET', '/swarmd/feature-level')).Level
+    return await answer
   } catch (error) {
     // A daemon refuses every unknown request in these words unless the user is an admin.
     const isDenied = error instanceof DaemonError && error.message.includes('may not administer')
-    if (isUnknownRoute(error) || isDenied) return OLDEST_LEVEL
+    if (isUnknownRoute(error) || isDenied) return undefined
     throw error
   }
 }

@@ -13,6 +13,7 @@ import { accessRoutes, exceptionRoutes, userRoutes } from './cluster/rbac/rbac-r
 import { forwardRoutes } from './cluster/services/forward-routes.ts'
 import { httpRoutes } from './cluster/services/http-routes.ts'
 import { jobRoutes } from './cluster/services/job-routes.ts'
+import { movedInRoutes } from './cluster/services/moved-in-routes.ts'
 import { oneOffRoutes } from './cluster/services/one-off-routes.ts'
 import { rebalanceRoutes } from './cluster/services/rebalance-routes.ts'
 import { releaseRoutes, stackRoutes } from './cluster/services/release-routes.ts'
@@ -62,6 +63,7 @@ export function apiRoutes(
     ...stackRoutes(server),
     ...releaseRoutes(server),
     ...exceptionRoutes(server),
+    ...movedInRoutes(server),
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),

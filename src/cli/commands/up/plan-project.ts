@@ -1,6 +1,7 @@
 // Loads a project as Compose does, builds its images, and plans its release. Nothing changes in the cluster.
 
 import { isRunService } from '../../../api/projects/run-service.ts'
+import type { MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { displayImage, withDefaultTag } from '../../../api/validation/image-reference.ts'
@@ -12,6 +13,7 @@ import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, ignoreDaemonError, restrictedRole } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { featureLevel } from '../../docker/feature-level.ts'
+import { readMovedIn } from '../../docker/moved-in.ts'
 import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf, Flags } from '../../line/flags.ts'
@@ -75,6 +77,7 @@ export interface PlannedProject {
   readonly info: InfoJson
   readonly isAdmin: boolean
   readonly installation: Installation
+  readonly movedIn: MovedIn
   readonly prepared: Prepared
   readonly pulled: PulledImages
   readonly exposed: Exposed
@@ -84,7 +87,7 @@ export interface PlannedProject {
 }
 
 /** A project's files, and the state of the cluster that a plan starts from. */
-export interface ProjectState extends Pick<PlannedProject, 'project' | 'info' | 'current' | 'nodes'> {
+export interface ProjectState extends Pick<PlannedProject, 'project' | 'info' | 'current' | 'nodes' | 'movedIn'> {
   readonly known: readonly VolumeJson[]
   /** undefined for an admin */
   readonly role: string | undefined
@@ -96,13 +99,14 @@ export async function readProject(context: Context, given: Flags, services?: rea
   const client = await context.client()
   const info = await requireManager(client)
   const current = (await stackServices(client, project.name)).map(({ Spec }) => Spec)
-  const [known, nodes, role] = await Promise.all([
+  const [known, nodes, role, movedIn] = await Promise.all([
     clusterVolumes(client),
     client.json<readonly NodeJson[]>('GET', '/nodes'),
     restrictedRole(client),
+    readMovedIn(client, project.name),
   ])
   const loaded = loadProject(project, deployedProject(project.name, current, known))
-  return { project, info, current, known, nodes, role, loaded }
+  return { project, info, current, known, nodes, role, movedIn, loaded }
 }
 
 /**
@@ -116,7 +120,7 @@ export async function planProject(
   state?: ProjectState,
 ): Promise<PlannedProject | undefined> {
   const isDryRun = given.on('dry-run')
-  const { project, info, current, known, nodes, role, loaded } =
+  const { project, info, current, known, nodes, role, movedIn, loaded } =
     state ?? (await readProject(context, given, choice.services))
   const { name: stack, settings } = project
   const client = await context.client()
@@ -241,7 +245,7 @@ export async function planProject(
     .map(([name, build]) => [name, { ...behind[name], ...build, ...(choice.builds === 'asked' && { flags: {} }) }])
   if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
-  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, exposed }
+  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, movedIn, exposed }
   return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, containerNames, skipped: builds.skipped }
 }
 

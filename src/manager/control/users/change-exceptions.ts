@@ -1,13 +1,12 @@
 // `swarmctl stack allow` and `disallow`. Neither changes a service: the rules apply only to a deployer's later requests.
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
-import type { Stack, Volume } from '../../../api/objects.ts'
+import type { Volume } from '../../../api/objects.ts'
 import { type ChangedExceptionsJson, stackJson } from '../../../api/rbac/exceptions-json.ts'
 import type { Exceptions } from '../../../api/rbac/records.ts'
 import { stacksProblem } from '../../../api/rbac/user-json.ts'
 import { refusal } from '../../../api/validation/refusal.ts'
 import { CodedError } from '../../../lib/errors.ts'
-import { formatTime } from '../../../lib/time/clock.ts'
 import { routeTable } from '../../http/route-table.ts'
 import {
   canReplaceFolder,
@@ -22,6 +21,7 @@ import { stackIn } from '../../rbac/rules/stack-names.ts'
 import { isLocking, type Scope, scopeOf, violationKey } from '../../rbac/rules/violation.ts'
 import { givingMounts } from '../../rbac/rules/volume-owner.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
+import { storingStack } from '../../store/stack-record.ts'
 import { type Change, type StoreView, type Transaction, updateTo } from '../../store/types.ts'
 import type { ControlContext } from '../context.ts'
 
@@ -111,20 +111,8 @@ function requireNoNesting(view: StoreView, stack: string, own: readonly string[]
   }
 }
 
-/** The transaction that stores the exceptions. If none is left, it removes the stack's record. */
 function stored({ view, clock, objectId }: ControlContext, name: string, exceptions: Exceptions): Transaction {
-  const current = view.byName('stack', name)
-  const now = formatTime(clock.wallMs())
-  const meta = { version: 0, createdAt: now, updatedAt: now }
-  const isEmpty = EXCEPTION_KINDS.every((kind) => exceptions[kind].length === 0)
-  if (!current)
-    return isEmpty
-      ? []
-      : [{ kind: 'create', object: { kind: 'stack', id: objectId, meta, name, exceptions } satisfies Stack }]
-  const expectedVersion = current.meta.version
-  return isEmpty
-    ? [{ kind: 'remove', objectKind: 'stack', id: current.id, expectedVersion }]
-    : [{ kind: 'update', object: { ...current, exceptions }, expectedVersion }]
+  return storingStack(view, { ...view.byName('stack', name), name, exceptions }, objectId, clock.wallMs())
 }
 
 function remainingUses(before: Scope, after: Scope): readonly string[] {

@@ -22,6 +22,7 @@ import {
   userJson,
   whoamiJson,
 } from '../../../../manager/control/users/users.ts'
+import { EXCEPTION_KINDS } from '../../../../manager/rbac/exceptions.ts'
 import { endOfAccess } from '../../../../manager/rbac/rights-of.ts'
 import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import { allUsers } from '../../../../manager/rbac/users.ts'
@@ -188,7 +189,11 @@ export function exceptionRoutes(server: ServerContext): readonly Route[] {
         sendJson(
           call,
           200,
-          view.list('stack').map(({ name, exceptions }) => stackJson(name, exceptions)),
+          view
+            .list('stack')
+            .flatMap(({ name, exceptions }) =>
+              EXCEPTION_KINDS.some((kind) => exceptions[kind].length > 0) ? stackJson(name, exceptions) : [],
+            ),
         ),
     ),
     change('/swarmd/stacks/{id}/allow', allow, 'Adds exceptions to a stack, which need not exist yet.'),

@@ -1,0 +1,38 @@
+// What the cluster remembers of a project that Docker Compose has run on its nodes. It lies in the stack's record, so it outlives `down`.
+
+import { always, type Decoder, flag, list, object, text } from '../validation/decode.ts'
+
+/** Also the body and the answer of `/swarmd/stacks/{id}/moved-in`. A request replaces the fields that it has. */
+export interface MovedIn {
+  readonly Folders?: readonly ComposeFolder[]
+}
+
+/** A path of the project that counts as data, and that Compose's containers had mounted on a node. */
+export interface ComposeFolder {
+  /** the same in every checkout of the project: `./pgdata` */
+  readonly Name: string
+  /** the source of Compose's mount, which the tasks bind too */
+  readonly Path: string
+  /** the node on which Compose had it. After a move, the folder's record among the volumes says where the data is. */
+  readonly NodeID: string
+  readonly IsFile: boolean
+  /** whether the data has been copied into a volume, so that tasks no longer mount `Path` */
+  readonly IsInVolume: boolean
+}
+
+const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
+  Name: always(text, ''),
+  Path: always(text, ''),
+  NodeID: always(text, ''),
+  IsFile: always(flag, false),
+  IsInVolume: always(flag, false),
+})
+
+export const movedInDecoder: Decoder<MovedIn> = object<MovedIn>({
+  Folders: field(folderDecoder),
+})
+
+/** An empty list clears the stored one, so it must not count as absent. */
+function field<T>(element: Decoder<T>): Decoder<readonly T[]> {
+  return (value, path) => (value === undefined ? undefined : (list(element)(value, path) ?? []))
+}

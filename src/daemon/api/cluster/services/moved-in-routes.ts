@@ -1,0 +1,34 @@
+// `/swarmd/stacks/{id}/moved-in`: what the cluster remembers of a project from Docker Compose.
+
+import { movedInDecoder } from '../../../../api/rbac/moved-in.ts'
+import { noteMovedIn } from '../../../../manager/control/stacks/moved-in.ts'
+import { decodeJson, sendEmpty, sendJson } from '../../http/call.ts'
+import { leaderRoute, managerRoute, type Route } from '../../http/router.ts'
+import { controlOf, type ServerContext } from '../../server-context.ts'
+
+const MOVED_IN = '/swarmd/stacks/{id}/moved-in'
+
+export function movedInRoutes(server: ServerContext): readonly Route[] {
+  return [
+    managerRoute(
+      'GET',
+      MOVED_IN,
+      {
+        action: 'read',
+        object: 'stack',
+        purpose: 'Returns what the cluster remembers of a project from Docker Compose.',
+        answer: 'MovedIn',
+      },
+      async (call, { view }) => sendJson(call, 200, view.byName('stack', call.id)?.movedIn ?? {}),
+    ),
+    leaderRoute(
+      'POST',
+      MOVED_IN,
+      { action: 'administer', object: 'stack', purpose: 'Replaces the given fields of that record.', body: 'MovedIn' },
+      async (call, state) => {
+        await noteMovedIn(controlOf(server, state, call), call.id, decodeJson(call, movedInDecoder))
+        sendEmpty(call, 204)
+      },
+    ),
+  ]
+}

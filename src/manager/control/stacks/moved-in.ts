@@ -1,0 +1,40 @@
+// Stores what an admin's `up` has found of a project under Docker Compose.
+
+import { isDeepStrictEqual } from 'node:util'
+import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
+import { LIMITS } from '../../../api/limits.ts'
+import type { ComposeFolder, MovedIn } from '../../../api/rbac/moved-in.ts'
+import { stacksProblem } from '../../../api/rbac/user-json.ts'
+import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
+import { checkCount } from '../../../api/validation/sizes.ts'
+import { scopeOf } from '../../rbac/rules/violation.ts'
+import { proposeCurrent } from '../../store/propose-current.ts'
+import { storingStack } from '../../store/stack-record.ts'
+import type { ControlContext } from '../context.ts'
+
+const MAX_PATH_LENGTH = 1_024
+
+/** @throws {CodedError} INVALID_PARAMETER, INVALID_ARGUMENT, FAILED_PRECONDITION */
+export async function noteMovedIn(context: ControlContext, stack: string, given: MovedIn): Promise<void> {
+  const problem = stacksProblem([stack])
+  if (problem) throw refusal(problem)
+  requireLevel(context.view.cluster(), LEVELS.movedIn, 'a record of what Compose has had')
+  checkFolders(given.Folders ?? [])
+  await proposeCurrent(context, (view) => {
+    const before = view.byName('stack', stack)?.movedIn ?? {}
+    const movedIn = { ...before, ...given }
+    if (isDeepStrictEqual(movedIn, before)) return undefined
+    const record = { name: stack, exceptions: scopeOf(view, stack).exceptions, movedIn }
+    return storingStack(view, record, context.objectId, context.clock.wallMs())
+  })
+}
+
+function checkFolders(folders: readonly ComposeFolder[]): void {
+  checkCount('folders from Compose in a project', LIMITS.composeFolders, folders.length)
+  for (const { Name, Path, NodeID } of folders) {
+    if ([Name, Path, NodeID].some((text) => text === '' || text.length > MAX_PATH_LENGTH) || !Path.startsWith('/'))
+      throw invalidArgument(
+        `a folder needs a Name, an absolute Path and a NodeID of at most ${MAX_PATH_LENGTH} characters`,
+      )
+  }
+}
