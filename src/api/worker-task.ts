@@ -21,6 +21,15 @@ export interface AssignmentMarks {
   readonly keepsDatabase?: true
   /** The replica's server has last run on another node, so a container of it on this node has outdated data. Set until the task runs. */
   readonly hasRunElsewhere?: true
+  /** Where the task's folders from Compose must lead (manager/tasks/compose-folders.ts). */
+  readonly realPaths?: readonly RealPath[]
+}
+
+export interface RealPath {
+  readonly path: string
+  readonly realPath: string
+  /** If set, links at or above this folder do not count. */
+  readonly root?: string
 }
 
 /** A task in an assignment. */

@@ -10,6 +10,7 @@ import type { LogOptions } from '../api/logs/log-options.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
+import type { AssignedTask } from '../api/worker-task.ts'
 import { CodedError } from '../lib/errors.ts'
 
 /** A task's container as the engine shows it. Its state goes back only with a restart, which changes `startedAt`. */
@@ -113,7 +114,7 @@ export interface Databases {
 
 /** A task with all objects that its container needs. */
 export interface ResolvedTask {
-  readonly task: Task
+  readonly task: AssignedTask
   readonly node: { readonly id: string; readonly hostname: string; readonly platform: Platform }
   readonly secrets: ReadonlyMap<string, Secret>
   readonly configs: ReadonlyMap<string, Config>

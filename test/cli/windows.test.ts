@@ -99,7 +99,7 @@ t.test('data gets the volume and subpath that it gets from Linux', async (t) => 
   const mounts = await evaluate(`import { loadProject } from './commands/up/load-project.ts'
     const settings = { directory: process.cwd(), environment: { HOME: process.env.USERPROFILE }, envFiles: [], isProject: true }
     const files = [{ name: 'compose.yaml', text: '${text}' }]
-    const { model } = loadProject({ name: 'shop', files, settings }, { hasVolume: () => false, kindAt: () => undefined })
+    const { model } = loadProject({ name: 'shop', files, settings }, { folders: [], composeMounts: [], hasVolume: () => false, kindAt: () => undefined })
     console.log(JSON.stringify(model.services.get('db').volumes.map(({ source, volume }) => [source, volume.subpath])))`)
   t.match(mounts, [[/^dir-data\.db$/], [/^dir-data\.db$/, /^logs\/today$/], [/^dir-cache\.\./]])
 })

@@ -15,7 +15,13 @@ export interface ComposeFolder {
   readonly Path: string
   /** the node on which Compose had it. After a move, the folder's record among the volumes says where the data is. */
   readonly NodeID: string
+  /** `Path` on that node, without symbolic links */
+  readonly RealPath: string
   readonly IsFile: boolean
+  /** whether no service mounts it writable, so that no deployer may */
+  readonly IsReadOnly: boolean
+  /** whether it contains a Compose file or another mount's source, so that deployers need an exception for it */
+  readonly IsLocking: boolean
   /** whether the data has been copied into a volume, so that tasks no longer mount `Path` */
   readonly IsInVolume: boolean
 }
@@ -24,7 +30,10 @@ const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
   Name: always(text, ''),
   Path: always(text, ''),
   NodeID: always(text, ''),
+  RealPath: always(text, ''),
   IsFile: always(flag, false),
+  IsReadOnly: always(flag, false),
+  IsLocking: always(flag, false),
   IsInVolume: always(flag, false),
 })
 

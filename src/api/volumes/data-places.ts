@@ -40,7 +40,12 @@ export function placesOf({ TaskTemplate }: ServiceSpec): readonly Omit<Place, 'p
 /** The data that a service loses, and what takes its place. */
 export type Switch<P extends Place = Place> = readonly [old: Pick<Place, 'kind' | 'source' | 'isWhole'>, next: P]
 
-export function switchesOf<P extends Place>(spec: ServiceSpec, places: readonly P[]): readonly Switch<P>[] {
+/** @param folders the paths of nodes that hold a project's data, and so count like its volumes */
+export function switchesOf<P extends Place>(
+  spec: ServiceSpec,
+  places: readonly P[],
+  folders: readonly string[] = [],
+): readonly Switch<P>[] {
   const before = placesOf(spec)
   const packed = packedMounts(spec.TaskTemplate?.ContainerSpec ?? {}).map(({ path }) => resolve('/', path))
   const isIn = (list: readonly Place[], { source }: Place): boolean => list.some((one) => one.source === source)
@@ -50,7 +55,7 @@ export function switchesOf<P extends Place>(spec: ServiceSpec, places: readonly 
     // The target may have changed together with the source.
     const next = places.find(({ target }) => target === old.target) ?? (isIn(places, old) ? undefined : added)
     if (!next || next.source === old.source) return []
-    if (old.kind === 'volume') return [[old, next]]
+    if (old.kind === 'volume' || folders.includes(old.source)) return [[old, next]]
     // `up` has already judged a path of the nodes that becomes a path of the project.
     return holdsData(old) && next.kind === 'volume' && !next.path && next.target === old.target ? [[old, next]] : []
   })
@@ -61,6 +66,7 @@ export function switchesAfterDown<P extends Place>(
   volumes: readonly VolumeJson[],
   service: string,
   places: readonly P[],
+  folders: readonly string[] = [],
 ): readonly Switch<P>[] {
   const claimed = volumes.filter(({ Slots, UsedAt }) => UsedAt !== '' && Slots.includes(`${service}.1`))
   const usedMs = (name: string): number =>
@@ -71,7 +77,8 @@ export function switchesAfterDown<P extends Place>(
     if (usedMs(name) < lastMs - SAME_TIME_MS || places.some(({ source }) => source === name)) return []
     const next = places.find((place) => holdsData(place) && usedMs(place.source) < usedMs(name))
     const kind = name.startsWith('/') ? 'node' : 'volume'
-    if (!next || (kind === 'node' && (next.kind === 'node' || next.path?.isChosen))) return []
+    const isOfNodes = kind === 'node' && !folders.includes(name)
+    if (!next || (isOfNodes && (next.kind === 'node' || next.path?.isChosen))) return []
     return [[{ kind, source: name, isWhole: true }, next]]
   })
 }

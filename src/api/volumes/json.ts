@@ -185,6 +185,20 @@ export interface ComparedFilesJson {
   readonly IsChanged: boolean
 }
 
+/** What a node has at a path, which may be missing. */
+export interface NodePathJson {
+  readonly NodeID: string
+  readonly Node: string
+  readonly Path: string
+  /** without symbolic links */
+  readonly RealPath: string
+  readonly IsFile: boolean
+  /** also if it is missing */
+  readonly IsEmpty: boolean
+  /** as in `VolumeSource`; empty if the path is missing */
+  readonly FolderID: string
+}
+
 /** One entry of the answer to `GET /swarmd/path-contents`: a node that has the path. */
 export interface PathContentsJson {
   readonly NodeID: string

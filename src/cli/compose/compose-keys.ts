@@ -29,12 +29,14 @@ export function releaseSetting({ extensions }: ComposeModel, name: 'keep_scale' 
   return settings instanceof Map && settings.get(name) === true
 }
 
-/** What a mounted path of a project counts as: files that travel with a release, data in a volume, or a path of the nodes. */
-const MOUNT_KINDS = ['files', 'data', 'node'] as const
-export type MountKind = (typeof MOUNT_KINDS)[number]
+/** What a mounted path of a project counts as: files that travel with a release, the project's data, or a path of the nodes. */
+export type MountKind = 'files' | 'data' | 'node'
+/** `data` and `folder` both mean data: in a volume, or in the folder that Compose had. */
+const MOUNT_KINDS = ['files', 'data', 'folder', 'node'] as const
+export type ChosenKind = (typeof MOUNT_KINDS)[number]
 
 /** Reads `x-swarmctl.mounts`: the kinds that the user has chosen, by path. */
-export function chosenMountKinds(model: ComposeModel): ReadonlyMap<string, MountKind> {
+export function chosenMountKinds(model: ComposeModel): ReadonlyMap<string, ChosenKind> {
   return settingByPath(model, 'mounts')
 }
 

@@ -17,6 +17,7 @@ import { compareTaskStates, isTerminal, isToRun, type TaskState } from '../../ap
 import { withGivenFirstStart } from '../../api/tasks/first-start.ts'
 import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
+import { realPathsOf } from '../tasks/compose-folders.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
@@ -112,7 +113,9 @@ function isAwaitedWriter(view: StoreView, task: Task): boolean {
 
 function marksOf(view: StoreView, task: Task): AssignmentMarks {
   const sharedPlaces = sharedPlacesOf(view, task)
+  const realPaths = realPathsOf(view, task)
   return {
+    ...(realPaths.length > 0 && { realPaths }),
     ...(sharedPlaces.length > 0 && { sharedPlaces }),
     ...(hasWaitingSuccessor(view, task) && { hasWaitingSuccessor: true }),
     ...(isAwaitedWriter(view, task) && { isAwaitedToComplete: true }),
@@ -229,6 +232,7 @@ export class AssignmentSet {
       ...successor,
       ...role,
       ...(added.sharedPlaces ?? []),
+      ...(added.realPaths ?? []).map(({ realPath }) => realPath),
     ]
       .map((mark) => ` ${mark}`)
       .join('')

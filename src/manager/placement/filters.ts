@@ -13,6 +13,7 @@ import { runsArchitecture } from '../tasks/architecture.ts'
 import { nodeMeets, taskConstraints, unmetConstraint } from '../tasks/constraint.ts'
 import { isReadyAndActive } from '../tasks/slots.ts'
 import { bindSourceFilter } from './bind-source-filter.ts'
+import { composeFolderFilter } from './compose-folder-filter.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import type { Filter, SharedFilter } from './filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
@@ -229,7 +230,7 @@ export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
   const filters = filtersFor(task, (networkId) => usesWireguard(view, networkId), roomOn)
   // A job waits for its data even on nodes that its constraints exclude, so that reason comes first.
-  const all = [sharedBindFilter(view, task) ?? [], filters].flat()
+  const all = [composeFolderFilter(view, task) ?? [], sharedBindFilter(view, task) ?? [], filters].flat()
   return withHome(all, (nodeId) => isHomeOf(view, task, nodeId)).concat(ownerFilter(view, task))
 }
 

@@ -1,6 +1,7 @@
 // The exceptions of a stack: how each kind is written, and what it allows.
 
 import { LIMITS } from '../../api/limits.ts'
+import type { ComposeFolder } from '../../api/rbac/moved-in.ts'
 import type { Exceptions } from '../../api/rbac/records.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -78,11 +79,16 @@ export function mapExceptions(make: (kind: keyof Exceptions) => readonly string[
   }
 }
 
-/** @throws {CodedError} INVALID_PARAMETER */
-export function spelledExceptions(given: Partial<Exceptions>): Exceptions {
+/**
+ * @param known folders that need no check, such as those that are allowed already
+ * @throws {CodedError} INVALID_PARAMETER
+ */
+export function spelledExceptions(given: Partial<Exceptions>, known: readonly string[] = []): Exceptions {
   return mapExceptions((kind) => {
     const texts = given[kind] ?? []
-    if (texts.length <= LIMITS.stackExceptions) return [...new Set(texts.map(SPELLINGS[kind]))].sort()
+    const spelled = (text: string): string =>
+      kind === 'folders' && known.includes(text) ? text : SPELLINGS[kind](text)
+    if (texts.length <= LIMITS.stackExceptions) return [...new Set(texts.map(spelled))].sort()
     throw new CodedError('INVALID_PARAMETER', `too many ${kind} for a stack: ${LIMITS.stackExceptions} at most`)
   })
 }
@@ -106,7 +112,15 @@ export function portsOverlap(one: string, other: string): boolean {
 /** Whether the stack may bind-mount `source`. Paths below an allowed folder are not allowed, because they could be symbolic links. */
 export function allowsFolder({ folders }: Exceptions, source: string, isReadOnly: boolean): boolean {
   const path = source.replace(/\/$/, '')
-  return FOLDER.test(path) && (folders.includes(path) || (isReadOnly && folders.includes(`${path}${READ_ONLY_SUFFIX}`)))
+  if (path.endsWith(READ_ONLY_SUFFIX)) return false
+  return folders.includes(path) || (isReadOnly && folders.includes(`${path}${READ_ONLY_SUFFIX}`))
+}
+
+/** A folder inside the project is the project's own, also below /root. One outside it, such as `~/.ssh`, has the usual rules. */
+export function mayBeAllowed({ Name, Path, RealPath, IsReadOnly }: ComposeFolder): boolean {
+  const isSafe = (path: string): boolean => !reachProblem(path, !IsReadOnly)
+  const isOwn = (Name === '.' || Name.startsWith('./')) && RealPath.endsWith(Name.slice(1))
+  return isOwn || (isSafe(Path) && isSafe(RealPath))
 }
 
 /** Why this folder cannot be allowed for any stack; undefined if it can. */
@@ -114,12 +128,15 @@ export function folderProblem(folder: string): string | undefined {
   const path = pathOf(folder)
   if (path.length > MAX_FOLDER_LENGTH || !(FOLDER.test(path) || path === '/') || /\/\.\.?(\/|$)/.test(path))
     return `must be an absolute path without . and .., of at most ${MAX_FOLDER_LENGTH} letters, digits and _.@+=,~-`
+  return reachProblem(path, path === folder)
+}
+
+function reachProblem(path: string, isWritten: boolean): string | undefined {
   const touches = (other: string): boolean =>
     path === '/' || path === other || isBelow(path, other) || isBelow(other, path)
   if (SYSTEM_FOLDERS.some(touches) || path === '/etc' || path.endsWith('.sock'))
     return 'it would give the stack the whole node'
-  if (path === folder && PROGRAM_FOLDERS.some(touches))
-    return `it can only be allowed read-only: add ${READ_ONLY_SUFFIX}`
+  if (isWritten && PROGRAM_FOLDERS.some(touches)) return `it can only be allowed read-only: add ${READ_ONLY_SUFFIX}`
   return undefined
 }
 

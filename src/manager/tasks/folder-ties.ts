@@ -12,6 +12,7 @@ import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { folderMark, hasSameFolder, isOnShare } from './bind-data.ts'
+import { heldComposeFolders } from './compose-folders.ts'
 import { dependsOnNodeState, nodeMeets, nodeSuitsTask, taskConstraints } from './constraint.ts'
 import { slotOf } from './mount-settings.ts'
 import { serviceRole } from './service-role.ts'
@@ -66,21 +67,24 @@ export function claimedFolders(view: StoreView, slot: Replica): readonly DataFol
   const service = view.byName('service', slot.serviceName)
   if (service ? serviceKind(service.spec) !== 'replicated' || service.schedule : slot.slot === 0) return []
   const serviceLabels = service ? (service.spec.Labels ?? {}) : slot.serviceLabels
-  return writtenFolders({ ...slot, serviceLabels }, view.cluster()?.spec.Labels).filter(({ ties }) => ties !== 'always')
+  const folders = writtenFolders({ ...slot, serviceLabels }, view.cluster()?.spec.Labels)
+  return folders
+    .filter(({ ties }) => ties !== 'always')
+    .map((one) => (!one.isLog && isOfCompose(view, slot, one.path) ? { ...one, ties: 'with-contents' } : one))
 }
 
 /** The folders that keep the slot's next task from some nodes. `hasFolder` tells from which. */
 export function folderTies(view: StoreView, slot: Replica): readonly FolderClaim[] {
   return firstOfEach(
     folderClaims(view, slot).filter(
-      (one) => holds(view, slot, one) && (!isUnused(view, one) || isPinned(view, slot, one)),
+      (one) => holds(view, slot, one) && (!isUnused(view, slot, one) || isPinned(view, slot, one)),
     ),
   )
 }
 
 /** Whether the slot finds its data on the node: that is the folder's node, or one with the same files. */
 export function hasFolder(view: StoreView, slot: Replica, tie: FolderClaim, node: Node): boolean {
-  return node.id === tie.record.nodeId || (!isPinned(view, slot, tie) && hasSame(view, tie, node))
+  return node.id === tie.record.nodeId || (!isPinned(view, slot, tie) && hasSame(view, slot, tie, node))
 }
 
 /** The slot's own folders in whose place a task on the node has those of another replica. */
@@ -88,7 +92,7 @@ export function borrowedFolders(view: StoreView, slot: Replica, nodeId: string):
   const node = view.get('node', nodeId)
   const isOfOther = (claim: VolumeSlot): boolean => claim.service === slot.serviceName && claim.slot !== slot.slot
   return heldFolders(view, slot)
-    .filter((one) => one.record.nodeId !== nodeId && !(node && hasSame(view, one, node)))
+    .filter((one) => one.record.nodeId !== nodeId && !(node && hasSame(view, slot, one, node)))
     .map(({ record }) => record)
     .filter((record) => !mayLeave(view, slot, record) && view.volumeAt(nodeId, record.spec.Name)?.slots.some(isOfOther))
 }
@@ -105,12 +109,13 @@ export function neededFolders(view: StoreView, service: Service, slot: number): 
   const held = heldFolders(view, spec)
   if (held.length === 0 || isScaledAway(view, service, slot)) return []
   const others = view.list('node').filter((node) => isReadyAndActive(node) && nodeSuitsTask(node, spec))
-  return held.filter((one) => !others.some((node) => node.id !== one.record.nodeId && hasSame(view, one, node)))
+  return held.filter((one) => !others.some((node) => node.id !== one.record.nodeId && hasSame(view, spec, one, node)))
 }
 
 /** Whether a deliberate act has let the slot go on without the folder. */
 export function isGivenUp(view: StoreView, slot: Replica, { folder, record, claim }: FolderClaim): boolean {
   if (folder.ties === 'never' || record.retiredNode) return true
+  if (isOfCompose(view, slot, record.spec.Name)) return false
   const home = view.get('node', record.nodeId)
   const mayRuleOut = !slot.oneOff && (hasFeature(view.cluster(), 'folderData') || !isOfDatabase(view, slot, record))
   if (mayRuleOut && isRuledOut(view, slot, claim, home)) return true
@@ -158,7 +163,7 @@ export function markOf(view: StoreView, record: Volume): string {
 }
 
 function heldFolders(view: StoreView, slot: Replica): readonly FolderClaim[] {
-  return firstOfEach(folderClaims(view, slot).filter((one) => holds(view, slot, one) && !isUnused(view, one)))
+  return firstOfEach(folderClaims(view, slot).filter((one) => holds(view, slot, one) && !isUnused(view, slot, one)))
 }
 
 function holds(view: StoreView, slot: Replica, one: FolderClaim): boolean {
@@ -208,14 +213,20 @@ function isRuledOut(view: StoreView, slot: SlotSpec, claim: VolumeSlot, home: No
   )
 }
 
+/** The host's backups expect such a folder on its node, even while it is empty, and a constraint does not release it. */
+function isOfCompose(view: StoreView, slot: Replica, path: string): boolean {
+  return heldComposeFolders(view, slot).some(({ Path }) => Path === path)
+}
+
 /** Whether the folder is empty, and has always been. */
-function isUnused(view: StoreView, { record, claim }: FolderClaim): boolean {
+function isUnused(view: StoreView, slot: Replica, { record, claim }: FolderClaim): boolean {
+  if (isOfCompose(view, slot, record.spec.Name)) return false
   return !claim.isChosen && !hadContents(record) && !isReplacing(record) && markOf(view, record) === EMPTY_FOLDER
 }
 
 /** An emptied folder is the same only as another empty one: files at its path on another node may be an outdated copy. */
-function hasSame(view: StoreView, { folder, record, claim }: FolderClaim, node: Node): boolean {
-  if (claim.isChosen || isReplacing(record)) return false
+function hasSame(view: StoreView, slot: Replica, { folder, record, claim }: FolderClaim, node: Node): boolean {
+  if (claim.isChosen || isReplacing(record) || isOfCompose(view, slot, record.spec.Name)) return false
   return hasSameFolder(node, { ...folder, path: record.spec.Name }, markOf(view, record))
 }
 

@@ -8,6 +8,7 @@ import type { LogOptions } from '../../api/logs/log-options.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
 import type { Task } from '../../api/objects.ts'
 import type { ContainerSpec, NodeDescription } from '../../api/spec.ts'
+import type { RealPath } from '../../api/worker-task.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import {
   type ComposeContainer,
@@ -45,6 +46,7 @@ import { NetworkLeases, type NetworkLeasesOptions } from './network-leases.ts'
 import { PausedContainers } from './paused-containers.ts'
 import { ProxyAdmin } from './proxy-admin.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
+import { requireRealPaths } from './require-real-paths.ts'
 import { hasLostFiles, restartObstacle } from './restart-obstacle.ts'
 import type { RoleSockets } from './role-sockets.ts'
 import { listSteps, removeStep } from './step-containers.ts'
@@ -100,6 +102,8 @@ export class DockerExecutor implements Executor {
   readonly #proxies: ProxyAdmin
   /** Ids of tasks that are only on overlay networks. Their containers need no `#adaptToOtherNetworks` after their start. */
   readonly #withOneGateway = new Set<string>()
+  /** by task id; the engine follows links only when it starts the container */
+  readonly #realPaths = new Map<string, readonly RealPath[]>()
   readonly #exits: EngineExits
   readonly #paused: PausedContainers
   readonly #tracker: ContainerTracker
@@ -249,6 +253,9 @@ export class DockerExecutor implements Executor {
     if (!asked.Image) throw taskFailed('dockerexec: image required')
     const spec = expandContainerSpec(resolved, httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
     checkFeatures(spec, await this.#engine.apiVersion())
+    const { id, realPaths } = resolved.task
+    await requireRealPaths(realPaths)
+    if (realPaths) this.#realPaths.set(id, realPaths)
     return spec
   }
 
@@ -265,6 +272,7 @@ export class DockerExecutor implements Executor {
     this.#networkFiles.forget(taskId)
     this.#requests.forget(taskId)
     this.#withOneGateway.delete(taskId)
+    this.#realPaths.delete(taskId)
     this.#logOptions.forget(taskId)
   }
 
@@ -272,6 +280,7 @@ export class DockerExecutor implements Executor {
     const { containerId, taskId } = container
     const started = this.#tracker.starting(containerId)
     try {
+      await requireRealPaths(this.#realPaths.get(taskId))
       await this.#requests.start(container)
       const [now] = await Promise.all([
         this.#tracker.inspect(containerId),

@@ -3,7 +3,7 @@
 
 import { constants, type Stats } from 'node:fs'
 import { chmod, copyFile, lchown, lstat, mkdir, readdir, readlink, rm, symlink } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import type { ComparedFilesJson, CompareFilesRequest } from '../../api/volumes/json.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { decodeName, fsPath } from '../../lib/files/byte-names.ts'
@@ -16,9 +16,13 @@ import { hasChangedSince, orIfAbsent } from './directories.ts'
 const READ_BYTES = 256 * 1024 * 1024
 
 export async function compareFiles(
-  directory: string,
+  data: string,
   { Files = [], Since = '' }: CompareFilesRequest,
 ): Promise<ComparedFilesJson> {
+  const directory = await editedFolder(
+    data,
+    Files.map(({ Path = '' }) => Path),
+  )
   const found: ComparedFilesJson['Files'][number][] = []
   let leftBytes = READ_BYTES
   for (const { Path = '', SizeBytes: wantedBytes = 0 } of Files) {
@@ -29,7 +33,17 @@ export async function compareFiles(
     const Digest = isRead ? await fileDigest(join(directory, Path)).catch(() => '') : ''
     found.push({ Path, SizeBytes: stats.size, ModifiedMs: Math.floor(stats.mtimeMs), Digest })
   }
-  return { Files: found, IsChanged: await hasChangedSince(directory, parseTime(Since) || 0) }
+  return { Files: found, IsChanged: directory !== data || (await hasChangedSince(directory, parseTime(Since) || 0)) }
+}
+
+/**
+ * The folder that `paths` start from. For data that is a single file of the host, that is the folder around it.
+ * @throws {CodedError} CONFLICT if a path leads to anything else in that folder
+ */
+export async function editedFolder(data: string, paths: readonly string[]): Promise<string> {
+  if ((await lstat(data)).isDirectory()) return data
+  if (paths.every((path) => path === basename(data))) return dirname(data)
+  throw new CodedError('CONFLICT', `${printable(data)} is a single file, so it takes no other files`)
 }
 
 /** The files and links below `edits`, as relative paths. */

@@ -3,17 +3,19 @@
 import { chmod, chown, mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Labels } from '../../api/spec.ts'
 import { keptName } from '../../api/volumes/commands.ts'
 import type { CopySettings } from '../../api/volumes/labels.ts'
 import { firstLineage, type Lineage, unpacked } from '../../api/volumes/lineage.ts'
+import { folderVolume } from '../../api/volumes/project-names.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { isEmpty, syncDisk, withDiskReserve } from './directories.ts'
-import { editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
+import { editedFolder, editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
 import { refuseWrongArchive, sharesNoName, stripFolders } from './extra-folder.ts'
 import type { VolumeCatalog } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
@@ -149,9 +151,11 @@ export class VolumeArchives {
       const paused = (work: () => Promise<void>): Promise<number> =>
         this.#options.pauses.whilePaused([volume], EDIT_PAUSE_MS, work)
       return this.#options.locks.volumes([name], async () => {
-        const directory = await this.directoryOf(volume)
+        const directory = await editedFolder(await this.directoryOf(volume), paths)
         await paused(() => keepReplaced(directory, paths, replaced))
-        const keptAs = (await isEmpty(replaced)) ? '' : keptName(name, 'replaced', formatTime(clock.wallMs()))
+        const keptAs = (await isEmpty(replaced))
+          ? ''
+          : keptName(isFolder(name) ? folderVolume(name.slice(1)) : name, 'replaced', formatTime(clock.wallMs()))
         const keep = (): Promise<boolean> =>
           this.#options.catalog.install(keptAs, firstLineage(keptAs, random.id()), replaced, {}, `${keptAs}-earlier`)
         if (keptAs) await this.#options.locks.catalog(keep)

@@ -10,10 +10,12 @@ import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { anonymousVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
+import { readMovedIn } from '../../docker/moved-in.ts'
 import type { Flags } from '../../line/flags.ts'
 import { clusterVolumes, deployedProject } from '../up/deployed-project.ts'
 import { type FoundProject, nearProject } from '../up/find-project.ts'
 import { loadProject } from '../up/load-project.ts'
+import type { Deployed } from '../up/mounted-paths.ts'
 import type { ProjectService, Selection } from './services.ts'
 
 export type IsDoomed = (volume: VolumeJson) => boolean
@@ -34,13 +36,14 @@ export async function doomedVolumes(
   names: readonly string[],
 ): Promise<IsDoomed> {
   const { stack, project } = selection
-  const volumes = await clusterVolumes(await context.client())
+  const client = await context.client()
+  const deployed = deployedProject(stack, [], await clusterVolumes(client), await readMovedIn(client, stack))
   if (!project) {
     // A file in this folder was not asked for, so it only protects. One that cannot be read may protect too, so it stops the command.
     const near = await nearProject(context, flags)
-    return ofDeployedProject(selection, names.length > 0, near ? fileVolumes(near, [], volumes).kept : [])
+    return ofDeployedProject(selection, names.length > 0, near ? fileVolumes(near, [], deployed).kept : [])
   }
-  const { named } = fileVolumes(project, names, volumes)
+  const { named } = fileVolumes(project, names, deployed)
   const keys = names.length > 0 ? selection.keys : [...named.keys()]
   const mountedBy = (isChosen: boolean): readonly string[] =>
     [...named].flatMap(([key, own]) => (keys.includes(key) === isChosen ? own : []))
@@ -68,11 +71,11 @@ export function isMountOf({ Name }: VolumeJson): (mount: MountSpec) => boolean {
   return ({ Source }) => Source === Name || Source === Name.replace(/\.\d+$/, '.{{.Task.Slot}}')
 }
 
-function fileVolumes(project: FoundProject, names: readonly string[], volumes: readonly VolumeJson[]): FileVolumes {
+function fileVolumes(project: FoundProject, names: readonly string[], deployed: Deployed): FileVolumes {
   const { name: stack, settings } = project
   const { model, paths } = loadProject(
     { ...project, settings: { ...settings, services: names, skipsEnvFiles: true } },
-    deployedProject(stack, [], volumes),
+    deployed,
   )
   const volumeNameOf = (key: string): string => model.volumes.get(key)?.name || scopedName(stack, key)
   const kept = [

@@ -22,6 +22,7 @@ import { findProject } from '../up/find-project.ts'
 import type { MountedPath } from '../up/mounted-paths.ts'
 import type { PlannedProject } from '../up/plan-project.ts'
 import { subpathOf, withBoundFolder } from '../up/project-volumes.ts'
+import { type StayingPath, stayingPaths } from '../up/staying-folders.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
 
 export interface AddedMounts extends Pick<OneOffRequest, 'Mounts' | 'NodeID'> {
@@ -80,8 +81,9 @@ export function addedMounts(context: Context, planned: PlannedProject, asked: re
       `--volume cannot replace the project's files at ${printable(taken.Target ?? '')}: choose another path, or change the mount in the Compose file`,
     )
   const folders = dataFolders(planned)
-  const mounts = asked.map((mount) => inVolume(mount, folders) ?? mount)
-  const binds = mounts.filter(({ Type }) => Type === 'bind')
+  const staying = stayingPaths(planned.paths)
+  const mounts = asked.map((mount) => inVolume(mount, folders) ?? inFolder(mount, staying) ?? mount)
+  const binds = mounts.filter((mount) => mount.Type === 'bind' && asked.includes(mount))
   if (binds.length === 0) return { Mounts: mounts, warnings: [] }
   const NodeID = ownNodeId(context, planned)
   const node = planned.nodes.find(({ ID }) => ID === NodeID)?.Description?.Hostname
@@ -91,7 +93,10 @@ export function addedMounts(context: Context, planned: PlannedProject, asked: re
     planned.volumes.some(({ Name, Node }) => Name === folder.source && Node === node)
   return {
     NodeID,
-    Mounts: [...mounts.map(withMissingFolder), ...inner.filter(isHere).map(({ mount }) => mount)],
+    Mounts: [
+      ...mounts.map((mount) => (binds.includes(mount) ? withMissingFolder(mount) : mount)),
+      ...inner.filter(isHere).map(({ mount }) => mount),
+    ],
     warnings: inner
       .filter((one) => !isHere(one))
       .map(
@@ -129,6 +134,15 @@ function inVolume(mount: MountSpec, folders: readonly DataFolder[]): MountSpec |
   const { Type, Source = '' } = mount
   const folder = folders.find(({ path }) => Type === 'bind' && isInFolder(path, Source))
   return folder && volumeMount(folder, mount, pathBelow(folder.path, Source) ?? '')
+}
+
+/** The cluster sends the command to the node that has the folder now. */
+function inFolder(mount: MountSpec, staying: readonly StayingPath[]): MountSpec | undefined {
+  const { Type, Source = '' } = mount
+  const around = staying.findLast(({ path }) => Type === 'bind' && isInFolder(path, Source))
+  if (!around) return undefined
+  const BindOptions = { ...mount.BindOptions, CreateMountpoint: true }
+  return { ...mount, Source: posix.join(around.folder.Path, pathBelow(around.path, Source) ?? ''), BindOptions }
 }
 
 interface InnerFolder {

@@ -2,6 +2,7 @@
 
 import { Writable } from 'node:stream'
 import { namesInLabels } from '../../../api/http/route-uses.ts'
+import { commonBindSources } from '../../../api/mounts/bind-sources.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -36,7 +37,8 @@ export async function nameUnsentEdits(
 
 /** Whether an edit on this machine can concern the service. A secret or config that its routes read counts as mounted. */
 export function hasMounts({ service: { Spec } }: ProjectService): boolean {
-  return payloadsOf(Spec).length > 0 || volumeMounts(Spec).length > 0 || routePayloadsOf(Spec).length > 0
+  const mayBeFolder = commonBindSources(Spec).some(({ isCreated }) => isCreated)
+  return mayBeFolder || payloadsOf(Spec).length > 0 || volumeMounts(Spec).length > 0 || routePayloadsOf(Spec).length > 0
 }
 
 /** A plan that builds, prints and changes nothing; undefined without services, or if the project cannot be planned. */
@@ -58,7 +60,10 @@ function withSmallFolders(planned: PlannedProject): PlannedProject {
   const small = volumes.filter(({ Source }) => Source && Source.Files <= QUICK_FILES).map(({ Name }) => Name)
   return {
     ...planned,
-    paths: paths.filter(({ volume }) => !volume || small.includes(scopedName(project.name, volume.name))),
+    paths: paths.filter(({ volume, folder }) => {
+      const name = volume ? scopedName(project.name, volume.name) : folder?.Path
+      return name === undefined || small.includes(name)
+    }),
   }
 }
 

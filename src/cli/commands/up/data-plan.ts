@@ -4,48 +4,39 @@ import { mkdirSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { writtenVolumes } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { LeftData } from '../../../api/projects/left-data.ts'
 import { projectPin } from '../../../api/projects/node-pin.ts'
-import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import type { ComparedFilesJson, PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { listedReference, referenceAmong } from '../../../api/volumes/references.ts'
 import { errorMessage } from '../../../lib/errors.ts'
+import { realPath } from '../../../lib/files/byte-names.ts'
+import { folderIdOf } from '../../../lib/files/folder-id.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
-import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import { ignoreDaemonError } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
-import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { mayExist, requireReadable, writeDataArchive } from '../stack/data-archive.ts'
 import { type DataSource, fillVolumes, planFills, rememberSource, replaceVolume } from '../stack/fill-volumes.ts'
 import { volumePath } from '../volume/transfers.ts'
-import type { DataChange } from './data-switches.ts'
-import type { FoundProject } from './find-project.ts'
+import type { DataSite } from './data-site.ts'
 import { changeText, type FilledFolder, folderChange } from './folder-changes.ts'
 import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
-import { type Installation, runningText } from './installation.ts'
+import { runningText } from './installation.ts'
 import { findLeftData, requireComposeData } from './left-data.ts'
+import { isWritten, liveFolder, liveFolderText } from './live-folders.ts'
 import { hasContents, type MountedPath } from './mounted-paths.ts'
-import { frozenText, hasNewMounts, mountsText } from './mounts-text.ts'
+import { frozenText, hasNewMounts, mountsText, stayingText } from './mounts-text.ts'
+import { isFolderOfNode } from './node-paths.ts'
 import { pinnedNodes } from './one-node.ts'
 import { earlierFills } from './renamed-project.ts'
 import { sendEdits } from './send-edits.ts'
+import { folderRecord, planStaying, type StayingPath, stayingPaths } from './staying-folders.ts'
 import * as takeOver from './take-over.ts'
 import { type VolumeOrigin, volumeMounts, volumeOrigins } from './volume-origins.ts'
-
-export interface DataSite {
-  readonly context: Context
-  readonly flags: Flags
-  readonly project: FoundProject
-  readonly change: DataChange
-  readonly installation: Installation
-  readonly nodes: readonly NodeJson[]
-  /** whether the user is an admin of a cluster that can compare and remember data */
-  readonly mayLook: boolean
-}
 
 export interface DataPlan {
   readonly text: string
@@ -94,6 +85,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const draft = await planFolders(site, left)
   planCopies(site, origins, sizeOf, draft)
   refuse(draft)
+  const staying = site.mayLook ? await planStaying(site) : undefined
   const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
   const formerNodes = Object.fromEntries(onNodes.map(({ service, node }) => [service, node]))
   const fills = await planFills(client, wanted, draft.sources, formerNodes)
@@ -107,8 +99,13 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     text:
       (showsMounts ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) : '') +
       frozenText(change) +
+      stayingText(paths) +
       takeOver.originsText(origins, sizeOf),
-    warnings: [...draft.warnings, ...takeOver.originWarnings(origins, sizeOf, site.nodes.length)],
+    warnings: [
+      ...draft.warnings,
+      ...(staying?.warnings ?? []),
+      ...takeOver.originWarnings(origins, sizeOf, site.nodes.length),
+    ],
     left,
     homesOf: (spec) => [
       ...writtenVolumes(spec).flatMap((name) => draft.coming.get(name) ?? []),
@@ -120,6 +117,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     isRefilled: (spec) => writtenVolumes(spec).some((name) => draft.coming.has(name)),
     apply: async () => {
       createInnerFolders(paths)
+      await staying?.apply()
       for (const step of draft.steps) await step()
       await fillVolumes(context, fills, site.mayLook)
       // A folder of the same name on another node may be an old copy.
@@ -157,6 +155,7 @@ async function planFolders(site: DataSite, left: readonly LeftData[] = []): Prom
   }
   requireDataPaths(site)
   for (const path of site.change.paths) await planFolder(site, path, draft)
+  for (const path of stayingPaths(site.change.paths)) await planStayingFolder(site, path, draft)
   return draft
 }
 
@@ -182,11 +181,11 @@ function isNamedBy(given: string, { name, path }: MountedPath): boolean {
 }
 
 function requireDataPaths({ flags, change: { paths } }: DataSite): void {
-  const folders = paths.filter(({ path, volume }) => volume?.folder === path)
+  const folders = paths.filter(({ path, volume, folder }) => volume?.folder === path || folder)
   for (const given of flags.list('send')) {
     if (folders.some((path) => isNamedBy(given, path))) continue
     const names = folders.map(({ name }) => printable(name)).join(', ') || 'none'
-    throw new CliError(`--send: ${printable(given)} has no volume of its own. These paths have one: ${names}`)
+    throw new CliError(`--send: ${printable(given)} has no volume or folder of its own. These paths have one: ${names}`)
   }
 }
 
@@ -196,6 +195,16 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   const volume = scopedName(change.stack, own?.name ?? '')
   const mounts = (spec: ServiceSpec): boolean => volumeMounts(spec).some(({ Source }) => Source === volume)
   if (own?.folder !== path || !change.wanted.some(mounts) || !mayExist(path)) return
+  const namesakes = change.volumes.filter(({ Name }) => Name === volume)
+  const record = namesakes.find(({ Source, Labels }) => Source ?? FILLED_FROM_LABEL in Labels) ?? namesakes[0]
+  const sends = flags.list('send').some((given) => isNamedBy(given, mounted))
+  const live =
+    site.mayLook && hasContents(mounted)
+      ? await liveFolder(await context.client(), change.stack, path, change.volumes)
+      : undefined
+  // What another project writes there is no edit.
+  if (live && (record ? !sends : flags.list('leave-volume').includes(live.Name))) return
+  if (live && isWritten(live)) return void draft.refusals.push(liveFolderText(mounted, live))
   const state = readFolder(path, context.clock.wallMs())
   draft.states.set(path, state)
   const hasData = hasContents(mounted) && state.files.length > 0
@@ -209,21 +218,13 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
     write: (output, signal) => writeDataArchive(path, output, signal),
   }
   draft.sources.push(source)
-  const namesakes = change.volumes.filter(({ Name }) => Name === volume)
-  const record = namesakes.find(({ Source, Labels }) => Source ?? FILLED_FROM_LABEL in Labels) ?? namesakes[0]
   if (!hasData) return
   if (record) {
     // If the user named the volume and it was not filled from this folder, do not compare the two.
     if (own.isNamed && record.Source?.FolderID !== state.id) return
     const services = change.wanted.filter(mounts).map(({ Name = '' }) => Name.slice(change.stack.length + 1))
     const folder = { name, state, services, volume: record, isStopped: !change.current.some(mounts) }
-    return await planEdits(
-      site,
-      folder,
-      source,
-      flags.list('send').some((given) => isNamedBy(given, mounted)),
-      draft,
-    )
+    return await planEdits(site, folder, source, sends, draft)
   }
   draft.coming.set(volume, '')
   for (const { volume, isRenamed, text } of earlierFills(project, name, state, change.volumes)) {
@@ -233,10 +234,46 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   }
 }
 
+/** The folder on the node is the data, so only another checkout can have edits. They never stop a deployment. */
+async function planStayingFolder(site: DataSite, mounted: StayingPath, draft: Draft): Promise<void> {
+  const { context, flags, change, movedIn } = site
+  const { name, path, folder } = mounted
+  const users = change.wanted.filter((spec) => bindPaths(spec).includes(folder.Path))
+  const volume = folderRecord(change.stack, folder.Path, change.volumes)
+  if (users.length === 0) return
+  draft.refusals.push(...elsewhere(site, volume ? [volume] : []))
+  if (!hasContents(mounted)) return
+  const sends = flags.list('send').some((given) => isNamedBy(given, mounted))
+  const recorded = movedIn.Folders?.find(({ Name }) => Name === name)
+  if ([folder.Path, recorded?.RealPath].includes(realPath(path))) {
+    const place = { Path: folder.Path, NodeID: volume?.NodeID ?? folder.NodeID }
+    if (!site.mayLook || (await isFolderOfNode(await context.client(), path, place)) !== false) return
+  } else if (
+    volume?.Source?.Path === folder.Path &&
+    volume.Source.FolderID === folderIdOf(path) &&
+    path !== folder.Path
+  )
+    return void draft.refusals.push(movedText(mounted))
+  if (!volume) return void (sends && draft.refusals.push(`--send: first run \`${PROGRAM} up\` without it`))
+  const state = readFolder(path, context.clock.wallMs())
+  const services = users.map(({ Name = '' }) => Name.slice(change.stack.length + 1))
+  await planEdits(site, { name, state, services, volume, isStopped: false }, { seen: seenFolder(state) }, sends, draft)
+}
+
+function movedText({ path, folder: { Path } }: StayingPath): string {
+  return [
+    `${Path} has been renamed to ${path}, so its services would start on an empty folder.`,
+    `To go on with that folder, move it back. To copy it into a volume, run \`${PROGRAM} down\`, and then add: --leave-volume ${Path}`,
+  ]
+    .map(printable)
+    .join('\n')
+}
+
+/** @param source only what has been seen, if the data cannot be replaced as a whole */
 async function planEdits(
   { context, flags, mayLook }: DataSite,
   folder: FilledFolder,
-  source: DataSource,
+  source: DataSource | Pick<DataSource, 'seen'>,
   sends: boolean,
   draft: Draft,
 ): Promise<void> {
@@ -259,7 +296,7 @@ async function planEdits(
   else if (!sends) (isStopped ? draft.refusals : draft.warnings).push(text)
   else if (change.kind === 'files')
     draft.steps.push(() => sendEdits(context, volume, state, change.edits, flags.on('force-recreate')), remember)
-  else if (!isStopped) draft.refusals.push(text)
+  else if (!isStopped || !('write' in source)) draft.refusals.push(text)
   else {
     source.check()
     draft.coming.set(volume.Name, '')
@@ -326,7 +363,7 @@ function elsewhere({ change, nodes }: DataSite, records: readonly VolumeJson[]):
   const named = nodes.map(({ ID, Description, Status }) => ({ ID, Name: Description?.Hostname ?? '', Status }))
   const target = named.find(({ Name, Status }) => Name === node && Status?.State !== 'down')
   const to = target ? referenceAmong(target, named) : node
-  const volume = records.length > 1 ? listedReference(record) : record.Name
+  const volume = records.length > 1 || isFolder(record.Name) ? listedReference(record) : record.Name
   return [
     `volume ${record.Name} is on ${record.Node}: choose that node, or run \`${PROGRAM} volume move ${volume} ${to}\``,
   ]

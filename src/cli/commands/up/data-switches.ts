@@ -2,6 +2,7 @@
 // rename. Here it lies in a volume that is named after the path, and the folder is out of date. Pure.
 
 import { join, resolve } from 'node:path/posix'
+import type { MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import {
   leavingLine,
@@ -39,17 +40,22 @@ interface ProjectPlace extends Place {
  * @param given the volumes that the user has agreed to leave
  * @throws {CliError}
  */
-export function refuseDataSwitch(change: DataChange, given: readonly string[]): void {
+export function refuseDataSwitch(change: DataChange, given: readonly string[], { Folders = [] }: MovedIn = {}): void {
   const { stack, paths, wanted, current } = change
   // A user who sets another kind for a path no longer wants its volume.
   const dropped = paths
-    .filter(({ isChosen, kind }) => isChosen && kind !== 'data')
+    .filter(({ isChosen, volume }) => isChosen && !volume)
     .flatMap(({ name }) => [folderVolume(name), fileVolume(name)].map((volume) => scopedName(stack, volume)))
+  const folders = Folders.filter(({ Name }) => !paths.some(({ name, isChosen }) => name === Name && isChosen)).map(
+    ({ Path }) => Path,
+  )
   const mayLeave = new Set([...given, ...dropped])
   const faults = wanted.flatMap((spec) => {
     const places = wantedPlaces(change, spec)
     const before = current.find(({ Name }) => Name === spec.Name)
-    const switches = before ? switchesOf(before, places) : switchesAfterDown(change.volumes, spec.Name ?? '', places)
+    const switches = before
+      ? switchesOf(before, places, folders)
+      : switchesAfterDown(change.volumes, spec.Name ?? '', places, folders)
     return switches
       .filter(([old]) => !mayLeave.has(old.source))
       .map(([old, next]) => switchText(stack, spec.Name ?? '', old, next))

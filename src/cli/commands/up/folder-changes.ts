@@ -3,6 +3,7 @@
 
 import { closeSync, openSync, readSync } from 'node:fs'
 import { LIMITS } from '../../../api/limits.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import type { ComparedFilesJson, CompareFilesRequest, VolumeJson } from '../../../api/volumes/json.ts'
 import { fsPath } from '../../../lib/files/byte-names.ts'
@@ -112,9 +113,11 @@ export function changeText(
   // For a running project, print a full `up` command: the current one, such as `compose restart`, may lack these flags.
   const way = (words: readonly string[], only: readonly string[]): string =>
     printable(isStopped ? `add: ${words.slice(-2).join(' ')}` : `run: ${upCommandText(words, only)}`)
-  const goOn = `To continue with the volume as it is, ${way(['--use-volume', volume.Name], services)}`
+  const noun = isFolder(volume.Name) ? 'folder' : 'volume'
+  const target = isFolder(volume.Name) ? printable(`${volume.Name} on ${volume.Node}`) : volume.Name
+  const goOn = `To continue with the ${noun} as it is, ${way(['--use-volume', volume.Name], services)}`
   if (change.kind === 'deleted')
-    return `Files that you have deleted in ${shown} are still in the volume ${volume.Name}: delete them there with \`${PROGRAM} exec\`.\n${goOn}`
+    return `Files that you have deleted in ${shown} are still in the ${noun} ${target}: delete them there with \`${PROGRAM} exec\`.\n${goOn}`
   const files = printable(
     someOf(
       change.edits.map(({ path }) => path),
@@ -129,9 +132,12 @@ export function changeText(
   }[change.volumeHas]
   const restart = isStopped ? '' : ` restart ${services.join(', ')},`
   const down = isStopped ? '' : ` first run \`${PROGRAM} down\`, and then`
+  const whole = isFolder(volume.Name)
+    ? 'They are too many to send, or binary files that have changed on both sides: copy them by hand while the services are stopped'
+    : `To replace ALL data of the volume with ${shown}, and keep the present data in another volume,${down} ${way(['--send', name], [])}`
   const send =
     change.kind === 'files'
       ? `To send these files,${restart} and keep the files that they replace in another volume, ${way(['--force-recreate', '--send', name], services)}`
-      : `To replace ALL data of the volume with ${shown}, and keep the present data in another volume,${down} ${way(['--send', name], [])}`
-  return `The volume ${volume.Name} lacks changes in ${shown}: ${files}.${state}\n${send}\n${goOn}`
+      : whole
+  return `The ${noun} ${target} lacks changes in ${shown}: ${files}.${noun === 'volume' ? state : ''}\n${send}\n${goOn}`
 }

@@ -2,9 +2,10 @@
 
 import { createHash } from 'node:crypto'
 import { lstatSync, readFileSync, readlinkSync, type Stats, statSync } from 'node:fs'
-import { basename, dirname } from 'node:path'
+import { basename } from 'node:path'
 import type { VolumeSourceRequest } from '../../../api/volumes/json.ts'
 import { encodeName, fsPath, readNames, realPath } from '../../../lib/files/byte-names.ts'
+import { folderIdOf } from '../../../lib/files/folder-id.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 
 export interface FolderFile {
@@ -44,9 +45,15 @@ export function readFolder(path: string, seenMs: number): FolderState {
   const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
   const isSmall = files.length <= READ.files && sizeBytes <= READ.bytes
   const digest = (isSmall && contentsDigest(files, sourceOf)) || outlineDigest(files)
-  // An editor gives a single file a new inode.
-  const { ino, birthtimeMs } = stats.isDirectory() ? stats : statSync(dirname(path))
-  return { path, id: `${ino}-${Math.floor(birthtimeMs)}`, files, isReadable, sizeBytes, digest, seenMs, sourceOf }
+  return { path, id: folderIdOf(path), files, isReadable, sizeBytes, digest, seenMs, sourceOf }
+}
+
+/** undefined if the folder has more files than a digest covers. Their listing ends early, so the size of the folder does not matter. */
+export function readSmallFolder(path: string, seenMs: number): FolderState | undefined {
+  const stats = statSync(path)
+  const files: FolderFile[] = []
+  if (stats.isDirectory()) collect(realPath(path), '', stats, files, READ.files)
+  return files.length > READ.files ? undefined : readFolder(path, seenMs)
 }
 
 export function seenFolder({ path, id, digest, files, seenMs }: FolderState): VolumeSourceRequest {
@@ -54,13 +61,14 @@ export function seenFolder({ path, id, digest, files, seenMs }: FolderState): Vo
 }
 
 /** @returns false if a folder could not be read */
-function collect(root: string, below: string, own: Stats, files: FolderFile[]): boolean {
+function collect(root: string, below: string, own: Stats, files: FolderFile[], most = Infinity): boolean {
   let isReadable = true
   try {
     for (const name of readNames(`${root}/${below}`)) {
+      if (files.length > most) break
       const path = below + name
       const stats = IGNORED.has(name) ? undefined : lstatSync(fsPath(`${root}/${path}`), { throwIfNoEntry: false })
-      if (stats?.isDirectory()) isReadable = collect(root, `${path}/`, stats, files) && isReadable
+      if (stats?.isDirectory()) isReadable = collect(root, `${path}/`, stats, files, most) && isReadable
       else if (stats?.isFile() || stats?.isSymbolicLink()) files.push(fileOf(path, stats))
     }
     return isReadable

@@ -3,6 +3,8 @@
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { withSharing } from '../../compose/sharing.ts'
+import { ignoreCliError } from '../../line/cli-error.ts'
+import type { ComposeMount } from './compose-folders.ts'
 import { withDisabledChecks } from './disabled-checks.ts'
 import type { FoundProject } from './find-project.ts'
 import { type Deployed, type MountedPath, mountedPaths } from './mounted-paths.ts'
@@ -17,6 +19,25 @@ export interface LoadedProject {
   readonly model: ComposeModel
   readonly paths: readonly MountedPath[]
   readonly warnings: readonly string[]
+}
+
+/**
+ * As `loadProject`, but data that is new to the cluster stays in the folders that Compose had. The nodes are asked only if that may matter:
+ * for new data, and for a path that is refused, because a folder of a node need not exist here.
+ */
+export async function loadWithFolders(
+  project: FoundProject,
+  deployed: Deployed,
+  ask: () => Promise<readonly ComposeMount[]>,
+): Promise<LoadedProject> {
+  const isOpen = ({ kind, dataIn, chosenPlace }: MountedPath): boolean =>
+    kind === 'data' && (!dataIn || (chosenPlace ?? dataIn) !== dataIn)
+  const first = await Promise.resolve()
+    .then(() => loadProject(project, deployed))
+    .catch(ignoreCliError)
+  if (first && !first.paths.some(isOpen)) return first
+  const composeMounts = await ask()
+  return first && composeMounts.length === 0 ? first : loadProject(project, { ...deployed, composeMounts })
 }
 
 /** @throws {ComposeError | CliError} */

@@ -4,6 +4,7 @@
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, posix, relative, resolve } from 'node:path'
 import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
+import type { ComposeFolder } from '../../../api/rbac/moved-in.ts'
 import { fileVolume, folderVolume } from '../../../api/volumes/project-names.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
@@ -11,12 +12,13 @@ import { realPath } from '../../../lib/files/byte-names.ts'
 import { IS_WINDOWS, isInFolder, pathBelow, resolveSource, slashed } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
-import { chosenMountKinds, chosenVolumes, type MountKind } from '../../compose/compose-keys.ts'
+import { type ChosenKind, chosenMountKinds, chosenVolumes, type MountKind } from '../../compose/compose-keys.ts'
 import type { ComposeModel, VolumeMountModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { ComposeError } from '../../compose/node.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { type ComposeMount, type FolderPlace, mountedPlace, overlappingPlace } from './compose-folders.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
 
 export interface Project {
@@ -32,6 +34,9 @@ export interface Deployed {
   hasVolume(volume: string): boolean
   /** What a service has at this place now; undefined if that is neither travelling files nor a path of the node. */
   kindAt(service: string, target: string): 'files' | 'node' | undefined
+  readonly folders: readonly ComposeFolder[]
+  /** Empty unless the cluster can keep a path in Compose's folder, and somebody has asked the nodes. */
+  readonly composeMounts: readonly ComposeMount[]
 }
 
 export interface PathUse {
@@ -44,7 +49,17 @@ export interface MountedPath extends Verdict, Omit<Source, 'isLocal'> {
   readonly isChosen: boolean
   /** For data: the volume, without the stack's name. It is that of a folder around the path, if that folder is data too. */
   readonly volume?: PathVolume
+  /** For data, in place of `volume`: the folder of a node that the tasks bind. */
+  readonly folder?: FolderPlace
+  /** For data: where Compose had it, wherever it is now. */
+  readonly ofCompose?: FolderPlace | undefined
+  /** For data: where the cluster has had it so far; undefined if it is new there. */
+  readonly dataIn?: DataPlace | undefined
+  /** For data: where the Compose file wants it. */
+  readonly chosenPlace?: DataPlace | undefined
 }
+
+export type DataPlace = 'folder' | 'volume'
 
 interface PathVolume {
   readonly name: string
@@ -75,9 +90,10 @@ export function mountedPaths(
   const chosen = new Map([...chosenMountKinds(model)].map(([name, kind]) => [pathOf(name, project), kind]))
   const named = namedVolumes(model, project)
   for (const path of named.keys()) if (!chosen.has(path)) chosen.set(path, 'data')
+  const recorded = ({ name }: Source): ComposeFolder | undefined => deployed.folders.find(({ Name }) => Name === name)
   const sources = sourcesOf(model, project, chosen).map(
     (source): Source =>
-      source.found === 'nothing' && deployed.hasVolume(fileVolume(source.name))
+      source.found === 'nothing' && (deployed.hasVolume(fileVolume(source.name)) || recorded(source)?.IsFile)
         ? { ...source, found: 'empty file' }
         : source,
   )
@@ -88,10 +104,12 @@ export function mountedPaths(
   const contexts = new Set(
     [...model.services.values()].map(({ build }) => build && resolve(build.directory, build.context ?? '.')),
   )
+  const stays = (source: Source): boolean => recorded(source)?.IsInVolume === false
   const verdictOf = (source: Source, overlapsData: boolean): Verdict => {
     const { path, found, isLocal } = source
     const kind = chosen.get(path)
-    if (kind) return { kind, reason: `set in x-swarmctl.${kind === 'data' && named.has(path) ? 'volumes' : 'mounts'}` }
+    const reason = `set in x-swarmctl.${kind === 'data' && named.has(path) ? 'volumes' : 'mounts'}`
+    if (kind) return { kind: kind === 'folder' ? 'data' : kind, reason }
     if (!isLocal) return { kind: 'node', reason: 'an absolute path' }
     const writableAt = writableTargets(source)
     const verdict = mountKind({
@@ -101,20 +119,78 @@ export function mountedPaths(
       isBuildContext: contexts.has(path),
       overlapsData,
     })
-    const wasData = verdict.kind === 'files' && deployed.hasVolume(ownVolume(source))
-    return wasData ? { kind: 'data', reason: 'its volume exists' } : verdict
+    if (verdict.kind !== 'files') return verdict
+    if (stays(source)) return { kind: 'data', reason: 'it was data under Compose' }
+    return deployed.hasVolume(ownVolume(source)) ? { kind: 'data', reason: 'its volume exists' } : verdict
   }
   const written = sources.filter((one) => writableTargets(one).length > 0 && verdictOf(one, false).kind === 'data')
-  const judged = sources.map((source) => {
+  const judged = sources.map((source): MountedPath => {
     const overlapsData = written.some(({ path }) => isInside(path, source.path) || isInside(source.path, path))
-    const verdict = verdictOf(source, overlapsData)
-    if (verdict.kind !== 'node') checkSource(source, chosen.get(source.path), project, deployed)
-    if (!chosen.has(source.path)) refuseChange(source, verdict, model, project, deployed)
-    return { ...source, ...verdict, isChosen: chosen.has(source.path) }
+    return { ...source, ...verdictOf(source, overlapsData), isChosen: chosen.has(source.path) }
   })
-  const data = new Map(judged.filter(({ kind }) => kind === 'data').map(({ path, name }) => [path, name]))
-  return judged.map((one) =>
-    one.kind === 'data' ? { ...one, volume: volumeOf(one, { data, named }, project, deployed) } : one,
+  const placed = withPlaces(judged, { model, project, deployed, chosen, named })
+  for (const [at, one] of placed.entries()) {
+    const source = sources[at]!
+    if (one.kind !== 'node' && !one.folder) checkSource(source, chosen.get(source.path), project, deployed)
+    if (!one.isChosen) refuseChange(source, one, model, project, deployed)
+  }
+  return placed
+}
+
+interface Placing {
+  readonly model: ComposeModel
+  readonly project: Project
+  readonly deployed: Deployed
+  readonly chosen: ReadonlyMap<string, ChosenKind>
+  readonly named: ReadonlyMap<string, string>
+}
+
+/** Data stays where it is: in the cluster, or else in Compose's folder. Other data gets a volume. */
+function withPlaces(
+  paths: readonly MountedPath[],
+  { model, project, deployed, chosen, named }: Placing,
+): readonly MountedPath[] {
+  const all = new Map(paths.filter(({ kind }) => kind === 'data').map(({ path, name }) => [path, name]))
+  const staying = new Map<string, FolderPlace>(
+    deployed.folders.flatMap((one) => (one.IsInVolume ? [] : [[pathOf(one.Name, project), one]])),
+  )
+  const known = paths.map((one): MountedPath => {
+    if (one.kind !== 'data') return one
+    const recorded = deployed.folders.find(({ Name }) => Name === one.name)
+    const hasVolume = !volumeOf(one, { data: all, named }, project, deployed).isNew
+    const dataIn = staying.has(one.path) ? 'folder' : hasVolume ? 'volume' : undefined
+    const chosenPlace = one.isChosen ? (chosen.get(one.path) === 'folder' ? 'folder' : 'volume') : undefined
+    return {
+      ...one,
+      dataIn,
+      chosenPlace,
+      ofCompose: recorded ?? mountedPlace(deployed.composeMounts, one, hasContents(one)),
+    }
+  })
+  // A global service has a volume or folder on each node, so it would find the data on one of them only.
+  const isGlobal = ({ service }: PathUse): boolean =>
+    model.services.get(service)?.deploy?.mode?.startsWith('global') === true
+  const wanted = (one: MountedPath): DataPlace | undefined =>
+    one.chosenPlace ??
+    one.dataIn ??
+    (one.uses.some(isGlobal) || deployed.folders.some(({ Name }) => Name === one.name) ? 'volume' : undefined)
+  const mayStay = (one: MountedPath): boolean =>
+    one.kind === 'data' &&
+    (wanted(one) ?? known.findLast((outer) => isInside(outer.path, one.path) && wanted(outer))?.chosenPlace) !==
+      'volume'
+  for (const one of known) {
+    if (one.ofCompose && mayStay(one)) staying.set(one.path, one.ofCompose)
+    else staying.delete(one.path)
+  }
+  const inFolders = known.map((one): MountedPath => {
+    const folder = mayStay(one) ? (staying.get(one.path) ?? overlappingPlace(staying, one.path)) : undefined
+    return folder ? { ...one, folder } : one
+  })
+  const data = new Map(
+    inFolders.flatMap(({ kind, folder, path, name }) => (kind === 'data' && !folder ? [[path, name]] : [])),
+  )
+  return inFolders.map((one) =>
+    data.has(one.path) ? { ...one, volume: volumeOf(one, { data, named }, project, deployed) } : one,
   )
 }
 
@@ -126,7 +202,7 @@ function namedVolumes(model: ComposeModel, project: Project): ReadonlyMap<string
   return new Map(entries)
 }
 
-function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<string, MountKind>): readonly Source[] {
+function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<string, ChosenKind>): readonly Source[] {
   const binds = [...model.services].flatMap(([service, { volumes = [] }]) =>
     volumes.filter(({ type }) => type === 'bind').map((mount): PathUse => ({ service, mount })),
   )
@@ -186,7 +262,7 @@ const CONFIGURATION_FILE = /[^./]\.(?:conf|cnf|cfg|ini|toml|ya?ml|json|xml|env|s
 
 function checkSource(
   { path, name, found, uses }: Source,
-  chosen: MountKind | undefined,
+  chosen: ChosenKind | undefined,
   { root }: Project,
   deployed: Deployed,
 ): void {
@@ -208,7 +284,7 @@ function checkSource(
 
 const KIND_TEXTS: Readonly<Record<MountKind, string>> = {
   files: 'files that each task gets a copy of',
-  data: 'data in a volume',
+  data: 'data of the project',
   node: 'a path of the nodes',
 }
 
@@ -250,7 +326,7 @@ function refuseChange(
  * `data` has the names of all paths that are data, and `named` the volumes that the user has chosen.
  */
 function volumeOf(
-  source: Source,
+  source: Omit<Source, 'isLocal'>,
   { data, named }: Readonly<Record<'data' | 'named', ReadonlyMap<string, string>>>,
   project: Project,
   deployed: Deployed,
@@ -266,7 +342,7 @@ function volumeOf(
   return volumes.find(({ isNew, isNamed }) => isNamed || !isNew) ?? volumes.findLast(({ folder }) => data.has(folder))!
 }
 
-function ownVolume(source: Source): string {
+function ownVolume(source: Omit<Source, 'isLocal'>): string {
   return isFile(source) ? fileVolume(source.name) : folderVolume(source.name)
 }
 

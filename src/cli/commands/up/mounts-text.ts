@@ -12,6 +12,7 @@ import type { DataChange } from './data-switches.ts'
 import type { FolderState } from './folder-state.ts'
 import { hasContents, type MountedPath, type PathUse } from './mounted-paths.ts'
 import { subpathOf } from './project-volumes.ts'
+import { folderRecord } from './staying-folders.ts'
 import { sizeText } from './take-over.ts'
 
 export interface MountedData {
@@ -29,7 +30,7 @@ export function mountsText(stack: string, paths: readonly MountedPath[], data: M
   if (paths.length === 0) return ''
   const rows = paths.map((path) => [printable(path.name), path.kind, path.reason, effect(stack, path, data)])
   const lines = [['PATH', 'COUNTS AS', 'BECAUSE', 'ON THE CLUSTER'], ...rows].map((row) => row.join('\t'))
-  return `${alignColumns(lines.join('\n'), LISTING)}\nTo change one, set x-swarmctl.mounts.PATH to files, data or node in the Compose file.\n\n`
+  return `${alignColumns(lines.join('\n'), LISTING)}\nTo change one, set x-swarmctl.mounts.PATH to files, data, folder or node in the Compose file.\n\n`
 }
 
 /** Whether a service gets a path that it does not mount in this way yet. */
@@ -59,10 +60,23 @@ export function frozenText({ stack, paths, wanted }: DataChange): string {
   return `These paths get no more writes, because their data is in volumes from now on: ${names.join(', ')}\nA backup or script that reads them must take the volume instead: ${PROGRAM} volume backup -o FILE VOLUME\n\n`
 }
 
+/** Printed only once, when the paths are new to the cluster. */
+export function stayingText(paths: readonly MountedPath[]): string {
+  const names = paths.flatMap(({ name, folder, dataIn }) => (folder && !dataIn ? printable(name) : []))
+  if (names.length === 0) return ''
+  return `These paths stay in their folders, so their services stay on that node: ${names.join(', ')}\nTo turn one into a volume, which drains move and which can have copies, set x-swarmctl.mounts.PATH to data.\n\n`
+}
+
 function effect(stack: string, path: MountedPath, { fills, states, volumes, contents }: MountedData): string {
   const { kind, found, uses, volume } = path
   if (kind === 'node')
     return `the path on the node of each task${placesText(contents.filter(({ Path }) => Path === path.path))}`
+  if (path.folder) {
+    const { Path, NodeID } = path.folder
+    const nodeId = folderRecord(stack, Path, volumes)?.NodeID ?? NodeID
+    const measured = [...contents.filter((one) => one.Path === Path), ...volumes.filter(({ Name }) => Name === Path)]
+    return `stays in the folder ${printable(Path)}${placesText(measured.filter((one) => one.NodeID === nodeId).slice(0, 1))}`
+  }
   if (!volume) {
     if (found === 'nothing') return 'an empty folder'
     const isWritable = uses.some(({ mount }) => !mount.read_only)

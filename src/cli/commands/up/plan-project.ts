@@ -23,8 +23,9 @@ import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.
 import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
+import { readComposeMounts } from './compose-mounts.ts'
 import { type ContainerNames, containerNamesIn, withContainerNames } from './container-names.ts'
-import { clusterVolumes, deployedProject } from './deployed-project.ts'
+import { clusterVolumes, deployedProject, leaving } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
 import { keepingHandMade } from './hand-made-objects.ts'
 import {
@@ -35,7 +36,7 @@ import {
   secondRunText,
   UNREAD_INSTALLATION,
 } from './installation.ts'
-import { loadProject } from './load-project.ts'
+import { type LoadedProject, loadWithFolders } from './load-project.ts'
 import { neighbourWarnings } from './lost-neighbours.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
@@ -91,10 +92,15 @@ export interface ProjectState extends Pick<PlannedProject, 'project' | 'info' | 
   readonly known: readonly VolumeJson[]
   /** undefined for an admin */
   readonly role: string | undefined
-  readonly loaded: ReturnType<typeof loadProject>
+  readonly loaded: LoadedProject
 }
 
-export async function readProject(context: Context, given: Flags, services?: readonly string[]): Promise<ProjectState> {
+export async function readProject(
+  context: Context,
+  given: Flags,
+  services?: readonly string[],
+  asksNodes = true,
+): Promise<ProjectState> {
   const project = await findProject(context, given, services)
   const client = await context.client()
   const info = await requireManager(client)
@@ -105,7 +111,11 @@ export async function readProject(context: Context, given: Flags, services?: rea
     restrictedRole(client),
     readMovedIn(client, project.name),
   ])
-  const loaded = loadProject(project, deployedProject(project.name, current, known))
+  const deployed = leaving(deployedProject(project.name, current, known, movedIn), current, given.list('leave-volume'))
+  const loaded = await loadWithFolders(project, deployed, async () => {
+    const mounts = asksNodes && role === undefined ? await readComposeMounts(client, project.name, nodes) : []
+    return mounts.filter(({ Path }) => !given.list('leave-volume').includes(Path))
+  })
   return { project, info, current, known, nodes, role, movedIn, loaded }
 }
 
@@ -121,7 +131,7 @@ export async function planProject(
 ): Promise<PlannedProject | undefined> {
   const isDryRun = given.on('dry-run')
   const { project, info, current, known, nodes, role, movedIn, loaded } =
-    state ?? (await readProject(context, given, choice.services))
+    state ?? (await readProject(context, given, choice.services, !choice.isForEdits))
   const { name: stack, settings } = project
   const client = await context.client()
   if (loaded.model.services.size === 0)

@@ -42,6 +42,9 @@ export function withMountedPaths(model: ComposeModel, paths: readonly MountedPat
     if (!path) return mount
     if (path.kind === 'node') return compact<VolumeMountModel>({ ...mount, volume: undefined })
     const { target, read_only, at } = mount
+    // As under Compose, a folder that the user has deleted starts empty.
+    const bind = { create_host_path: true, ...mount.bind }
+    if (path.folder) return compact<VolumeMountModel>({ ...mount, source: path.folder.Path, bind, volume: undefined })
     // Compose shows an empty folder in place of a missing one.
     const empty = compact<VolumeMountModel>({ type: 'tmpfs', target, read_only, tmpfs: { mode: 0o755 }, at })
     if (!path.volume) return path.found === 'nothing' ? empty : undefined

@@ -6,7 +6,7 @@ import type { MountedPath } from './mounted-paths.ts'
 
 export function propagationWarnings(paths: readonly MountedPath[]): readonly string[] {
   return paths
-    .filter(({ kind }) => kind !== 'node')
+    .filter(({ kind, folder }) => kind !== 'node' && !folder)
     .flatMap(({ name, kind, uses }) =>
       uses.flatMap(({ mount: { bind: { propagation = 'rprivate' } = {}, at } }) =>
         propagation.endsWith('private') || propagation === ''

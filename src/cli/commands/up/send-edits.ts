@@ -1,8 +1,10 @@
 // Sends the edited files of a data folder to its volume, while the services keep running.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { countText } from '../../../lib/text/count-text.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { naming } from '../stack/created-objects.ts'
@@ -30,9 +32,10 @@ export async function sendEdits(
   )
   const request = { body: archiveOf(batch, { uid: 0, gid: 0 }), lasts: 'long' } as const
   const sending = client.json<{ KeptAs: string }>('PUT', `${volumePath(ID)}/edits`, request)
-  const { KeptAs } = await naming(`failed to send files to volume ${Name}`, sending)
+  const target = isFolder(Name) ? printable(`${Name} on ${Node}`) : `volume ${Name}`
+  const { KeptAs } = await naming(`failed to send files to ${target}`, sending)
   const kept = KeptAs && `; what they replace is kept in ${Node}/${KeptAs}`
   context.stdout.write(
-    `Sent ${countText(edits.length, 'file')} to volume ${Name}${kept}${restarts ? '' : '. No task is restarted for them'}\n`,
+    `Sent ${countText(edits.length, 'file')} to ${target}${kept}${restarts ? '' : '. No task is restarted for them'}\n`,
   )
 }

@@ -19,9 +19,11 @@ import { StackReleases } from '../stack/release/stack-releases.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { requireNodesForPacks } from './byte-name-nodes.ts'
+import { refuseCarry } from './carry-data.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
 import { goneNamesText, renamingsText, sameNameWarnings } from './container-names.ts'
-import { type DataPlan, type DataSite, planData } from './data-plan.ts'
+import { type DataPlan, planData } from './data-plan.ts'
+import type { DataSite } from './data-site.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
 import { allSpecs, clusterVolumes } from './deployed-project.ts'
@@ -115,7 +117,9 @@ async function deploy(
   refuseDataSwitch(
     { ...change, current: withUnlistedVolumes(change.stack, current, first.plan) },
     flags.list('leave-volume'),
+    planned.movedIn,
   )
+  refuseCarry(change.paths)
   await requireSubpathEngines(client, change)
   requireNodesForPacks(nodes, complete)
   const data = await planData(site)
@@ -162,9 +166,9 @@ async function deploy(
 }
 
 export function dataSite(context: Context, planned: PlannedProject, wanted: readonly ServiceSpec[]): DataSite {
-  const { project, flags, paths, current, volumes, nodes, installation, isAdmin } = planned
+  const { project, flags, paths, current, volumes, nodes, installation, movedIn, isAdmin } = planned
   const change = { stack: project.name, paths, wanted, current, volumes }
-  return { context, flags, project, change, installation, nodes, mayLook: isAdmin }
+  return { context, flags, project, change, installation, movedIn, nodes, mayLook: isAdmin }
 }
 
 function knownOf({ project, current, volumes, installation, flags }: PlannedProject): Known {

@@ -31,10 +31,13 @@ export async function noteMovedIn(context: ControlContext, stack: string, given:
 
 function checkFolders(folders: readonly ComposeFolder[]): void {
   checkCount('folders from Compose in a project', LIMITS.composeFolders, folders.length)
-  for (const { Name, Path, NodeID } of folders) {
-    if ([Name, Path, NodeID].some((text) => text === '' || text.length > MAX_PATH_LENGTH) || !Path.startsWith('/'))
+  for (const { Name, Path, RealPath, NodeID } of folders) {
+    if (
+      [Name, Path, RealPath, NodeID].some((text) => text === '' || text.length > MAX_PATH_LENGTH) ||
+      !Path.startsWith('/')
+    )
       throw invalidArgument(
-        `a folder needs a Name, an absolute Path and a NodeID of at most ${MAX_PATH_LENGTH} characters`,
+        `a folder needs a Name, an absolute Path, a RealPath and a NodeID of at most ${MAX_PATH_LENGTH} characters`,
       )
   }
 }

@@ -12,7 +12,9 @@ import {
   canReplaceFolder,
   EXCEPTION_KINDS,
   mapExceptions,
+  mayBeAllowed,
   portsOverlap,
+  READ_ONLY_SUFFIX,
   spelledExceptions,
 } from '../../rbac/exceptions.ts'
 import { writerViolation } from '../../rbac/rules/mount-rules.ts'
@@ -23,6 +25,7 @@ import { givingMounts } from '../../rbac/rules/volume-owner.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { storingStack } from '../../store/stack-record.ts'
 import { type Change, type StoreView, type Transaction, updateTo } from '../../store/types.ts'
+import { composeFolders } from '../../tasks/compose-folders.ts'
 import type { ControlContext } from '../context.ts'
 
 const MAX_WARNINGS = 20
@@ -32,7 +35,8 @@ export async function allow(context: ControlContext, stack: string, given: Excep
   const added = requested(context.view, stack, given)
   await proposeCurrent(context, (view) => {
     const { exceptions } = scopeOf(view, stack)
-    const next = spelledExceptions(mapExceptions((kind) => [...new Set([...exceptions[kind], ...added[kind]])]))
+    const all = mapExceptions((kind) => [...new Set([...exceptions[kind], ...added[kind]])])
+    const next = spelledExceptions(all, all.folders)
     const ingress = added.networks.find((name) => view.byName('network', name)?.spec.Ingress)
     if (ingress) throw refusal(`invalid network "${ingress}": services join the ingress network by publishing a port`)
     requireNoNesting(view, stack, next.folders, added.folders)
@@ -92,7 +96,10 @@ function requested(view: StoreView, stack: string, given: Exceptions): Exception
   if (EXCEPTION_KINDS.every((kind) => !given[kind]?.length))
     throw refusal('name a network, host, port, folder, volume, secret or config')
   if (given.volumes?.length) requireLevel(view.cluster(), LEVELS.volumeExceptions, 'an exception for a volume')
-  return spelledExceptions(given)
+  const own = composeFolders(view, stack)
+    .filter(mayBeAllowed)
+    .flatMap(({ Path }) => [Path, `${Path}${READ_ONLY_SUFFIX}`])
+  return spelledExceptions(given, [...own, ...scopeOf(view, stack).exceptions.folders])
 }
 
 function requireNoNesting(view: StoreView, stack: string, own: readonly string[], added: readonly string[]): void {

@@ -5,8 +5,10 @@ import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import type { Driver, Labels, MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
-import { allowsFolder, folderProblem, READ_ONLY_SUFFIX } from '../exceptions.ts'
+import { composeFolders } from '../../tasks/compose-folders.ts'
+import { allowsFolder, folderProblem, mayBeAllowed, READ_ONLY_SUFFIX } from '../exceptions.ts'
 import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { type NamePattern, namePattern, ownsName, stackIn, whyNotOwned } from './stack-names.ts'
@@ -59,10 +61,16 @@ export function mountViolations(mount: MountSpec, scope: Scope): readonly Violat
 }
 
 /** Only the allowed folder itself may be mounted: anyone who can write to it can turn a path below it into a symbolic link to `/`. */
-function bindViolations({ Source = '', ReadOnly = false }: MountSpec, { exceptions }: Scope): readonly Violation[] {
-  if (allowsFolder(exceptions, Source, ReadOnly)) return []
+function bindViolations(
+  { Source = '', ReadOnly = false }: MountSpec,
+  { view, stack, exceptions }: Scope,
+): readonly Violation[] {
+  const own = composeFolders(view, stack).find(({ Path }) => Path === Source)
+  const isFit = own !== undefined && mayBeAllowed(own)
+  if (allowsFolder(exceptions, Source, ReadOnly) || (isFit && !own.IsLocking && (ReadOnly || !own.IsReadOnly)))
+    return []
   const folder = `${Source.replace(/(.)\/$/, '$1')}${ReadOnly ? READ_ONLY_SUFFIX : ''}`
-  const flag = folderProblem(folder) === undefined ? `--folder ${folder}` : undefined
+  const flag = isFit || folderProblem(folder) === undefined ? shellText(['--folder', folder]) : undefined
   return [{ rule: 'bind-mount', does: `binds ${folder} of its node`, flag }]
 }
 

@@ -2,17 +2,20 @@
 
 import { stat } from 'node:fs/promises'
 import { MAX_BIND_SOURCE_LENGTH } from '../../../../api/mounts/bind-sources.ts'
+import type { Node } from '../../../../api/objects.ts'
 import { refusal } from '../../../../api/validation/refusal.ts'
-import type { PathContentsJson } from '../../../../api/volumes/json.ts'
+import type { NodePathJson, PathContentsJson } from '../../../../api/volumes/json.ts'
 import { withinTime } from '../../../../lib/async/within-time.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
+import { folderIdOf } from '../../../../lib/files/folder-id.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { BindProbe } from '../../../../worker/docker/bind-probe.ts'
-import { isEmpty, measureTree } from '../../../../worker/volumes/directories.ts'
+import { isEmpty, measureTree, orIfAbsent } from '../../../../worker/volumes/directories.ts'
+import { resolved } from '../../../../worker/volumes/host-folders.ts'
 import { asList, asObject, asText } from '../../../engine/engine-json.ts'
 import type { StreamAccess } from '../../cluster-access.ts'
-import { sendJson } from '../../http/call.ts'
+import { type Call, sendJson } from '../../http/call.ts'
 import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { ClusterEngines, hostnameOrId, readyNodes } from '../../view/cluster-engines.ts'
@@ -20,6 +23,7 @@ import { ClusterEngines, hostnameOrId, readyNodes } from '../../view/cluster-eng
 const MAX_PATHS = 50
 const MEASURE_WITHIN_MS = 2_000
 const ON_NODE = '/swarmd/node-path-contents'
+const IDENTITIES = '/swarmd/node-paths'
 
 export function pathContentsRoutes(server: ServerContext<StreamAccess>): readonly Route[] {
   const { engine, clock } = server
@@ -46,11 +50,7 @@ export function pathContentsRoutes(server: ServerContext<StreamAccess>): readonl
         answer: 'a list of { Path, SizeBytes }',
       },
       async (call) => {
-        const paths = call.query.getAll('path')
-        if (paths.length > MAX_PATHS || paths.some((path) => path[0] !== '/' || path.length > MAX_BIND_SOURCE_LENGTH))
-          throw refusal(
-            `name at most ${MAX_PATHS} absolute paths, each of at most ${MAX_BIND_SOURCE_LENGTH} characters`,
-          )
+        const paths = pathsOf(call)
         const states = await probe.lookAt(paths)
         const found = paths
           .filter((path) => states[path] !== 'missing')
@@ -58,7 +58,50 @@ export function pathContentsRoutes(server: ServerContext<StreamAccess>): readonl
         sendJson(call, 200, await Promise.all(found))
       },
     ),
+    managerRoute(
+      'GET',
+      '/swarmd/nodes/{id}/paths',
+      {
+        ...action,
+        purpose: 'Returns where each `path` leads on the node, and which folder it is.',
+        answer: 'NodePathJson[]',
+      },
+      async (call, { view }) => {
+        const nodes = readyNodes(view).filter(({ id }) => id === call.id)
+        const found = await ask(engines, nodes, IDENTITIES, pathsOf(call))
+        sendJson(
+          call,
+          200,
+          found.map(({ node, answer }) => ({ ...answer, NodeID: node.id, Node: hostnameOrId(node) })),
+        )
+      },
+    ),
+    nodeRoute(
+      'GET',
+      IDENTITIES,
+      { ...action, purpose: 'Internal: returns where each `path` leads on this node.', answer: 'NodePathJson[]' },
+      async (call) => {
+        const paths = pathsOf(call)
+        const states = await probe.lookAt(paths)
+        const answering = paths.filter((path) => states[path] !== 'unknown')
+        sendJson(call, 200, (await Promise.all(answering.map((path) => identify(path).catch(() => [])))).flat())
+      },
+    ),
   ]
+}
+
+function pathsOf({ query }: Call): readonly string[] {
+  const paths = query.getAll('path')
+  if (paths.length <= MAX_PATHS && paths.every((path) => path[0] === '/' && path.length <= MAX_BIND_SOURCE_LENGTH))
+    return paths
+  throw refusal(`name at most ${MAX_PATHS} absolute paths, each of at most ${MAX_BIND_SOURCE_LENGTH} characters`)
+}
+
+async function identify(Path: string): Promise<Omit<NodePathJson, 'Node' | 'NodeID'>> {
+  const [RealPath, stats] = await Promise.all([resolved(Path), orIfAbsent(stat(Path), undefined)])
+  if (!stats) return { Path, RealPath, IsFile: false, IsEmpty: true, FolderID: '' }
+  const IsEmpty = stats.isDirectory() ? await isEmpty(Path) : stats.size === 0
+  return { Path, RealPath, IsFile: stats.isFile(), IsEmpty, FolderID: folderIdOf(Path) }
 }
 
 /** A node that lacks a path or does not answer has no entry. */
@@ -67,18 +110,26 @@ export async function askForContents(
   view: StoreView,
   paths: readonly string[],
 ): Promise<readonly PathContentsJson[]> {
+  const found = await ask(engines, readyNodes(view), ON_NODE, paths.slice(0, MAX_PATHS))
+  return found.map(({ node, answer }) => ({
+    NodeID: node.id,
+    Node: hostnameOrId(node),
+    Path: asText(answer.Path),
+    SizeBytes: Number(answer.SizeBytes),
+  }))
+}
+
+async function ask(
+  engines: ClusterEngines,
+  nodes: readonly Node[],
+  route: string,
+  paths: readonly string[],
+): Promise<readonly { readonly node: Node; readonly answer: Readonly<Record<string, unknown>> }[]> {
   if (paths.length === 0) return []
-  const query = new URLSearchParams(paths.slice(0, MAX_PATHS).map((path): [string, string] => ['path', path]))
-  const answers = await engines.ask(readyNodes(view), `${ON_NODE}?${query.toString()}`)
+  const query = new URLSearchParams(paths.map((path): [string, string] => ['path', path]))
+  const answers = await engines.ask(nodes, `${route}?${query.toString()}`)
   return answers.flatMap(({ node, status, body }) =>
-    asList(status === 200 ? tryJson(body) : [])
-      .map(asObject)
-      .map((one) => ({
-        NodeID: node.id,
-        Node: hostnameOrId(node),
-        Path: asText(one.Path),
-        SizeBytes: Number(one.SizeBytes),
-      })),
+    asList(status === 200 ? tryJson(body) : []).map((one) => ({ node, answer: asObject(one) })),
   )
 }
 

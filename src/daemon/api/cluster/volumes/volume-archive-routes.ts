@@ -4,6 +4,7 @@
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import { LIMITS } from '../../../../api/limits.ts'
 import { isVolumeName } from '../../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../../api/objects.ts'
 import type { Labels } from '../../../../api/spec.ts'
 import {
@@ -279,7 +280,7 @@ async function passOn(
   const shown = `node ${nodeName(view, nodeId)}`
   if (isDown(view.get('node', nodeId))) throw new CodedError('CONFLICT', `${shown} is down`)
   const engine = new Engine({ kind: 'dialed', name: shown, dial: () => server.cluster.dialNode(nodeId) }, server.clock)
-  call.request.url = `/swarmd/node-volumes/${checkedName(name)}/${part}?options=${encodeURIComponent(JSON.stringify(options))}`
+  call.request.url = `/swarmd/node-volumes/${part === 'archive' ? checkedName(name) : encodeURIComponent(name)}/${part}?options=${encodeURIComponent(JSON.stringify(options))}`
   Object.assign(call.request.headers, callerHeader(call.caller))
   await passThrough(engine, call.request, call.response, call.method === 'GET' ? call.body : undefined)
 }
@@ -326,7 +327,7 @@ async function restore(server: Server, call: Call): Promise<void> {
 }
 
 function volumeOf(call: Call): { readonly name: string; readonly stamp: string } {
-  return { name: checkedName(call.id), stamp: optionsOf(call).Stamp ?? '' }
+  return { name: isFolder(call.id) ? call.id : checkedName(call.id), stamp: optionsOf(call).Stamp ?? '' }
 }
 
 async function compare(server: Server, call: Call): Promise<void> {
