@@ -17,6 +17,8 @@ export interface ComposeFolder {
   readonly NodeID: string
   /** `Path` on that node, without symbolic links */
   readonly RealPath: string
+  /** as in `VolumeSource`, so that `up` knows the folder under a new name */
+  readonly FolderID: string
   readonly IsFile: boolean
   /** whether no service mounts it writable, so that no deployer may */
   readonly IsReadOnly: boolean
@@ -31,6 +33,7 @@ const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
   Path: always(text, ''),
   NodeID: always(text, ''),
   RealPath: always(text, ''),
+  FolderID: always(text, ''),
   IsFile: always(flag, false),
   IsReadOnly: always(flag, false),
   IsLocking: always(flag, false),

@@ -90,6 +90,8 @@ export interface WantedStack {
   readonly Prune: boolean
   /** as `DeployRequest.StartEnded` */
   readonly StartEnded?: boolean
+  /** The bind sources that stay in Compose's folders. Their tasks run on one node, so the plan does not miss them on others. */
+  readonly Folders?: readonly string[]
 }
 
 export type StackObjectKind = 'network' | 'secret' | 'config' | 'service'

@@ -383,7 +383,7 @@ function volume(item: Node, options: CanonicalOptions): Node {
   }
   const entries = new Map(map.entries)
   entries.set('source', { keyAt: source.at, node: scalarNode(bindSource(textOf(source), item, options), source.at) })
-  if (options.isProject) entries.set('written', { keyAt: source.at, node: source })
+  entries.set('written', { keyAt: source.at, node: source })
   return { ...map, entries }
 }
 

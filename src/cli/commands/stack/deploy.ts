@@ -38,6 +38,7 @@ import { networkAdvice } from './network-advice.ts'
 import { withKnownDependencies } from './optional-dependencies.ts'
 import { readPlan, requireUnchanged, withContents, writePlan } from './plan-file.ts'
 import { hasChanges, planText } from './plan-text.ts'
+import { refuseLiveFolders } from './refuse-live-folders.ts'
 import { deployRelease, type ReleaseChoice, releasesFor } from './release/deploy-release.ts'
 import { planInTurn } from './release/plan-in-turn.ts'
 import { type ReleaseFlags, releaseFlags } from './release/release-flags.ts'
@@ -205,6 +206,7 @@ export async function prepareStack(
     if (isDatabase && source.isProject && !flags.on('dry-run')) throw new CliError(`${text}\nNothing was changed.`)
     context.stderr.write(`${text}\n`)
   }
+  if (!source.isProject) await refuseLiveFolders(client, stack, model, currentSpecs)
   const built = await buildImages(context, client, flags, { stack, files }, services)
   const withBuilds = withSpecs({ ...wanted, services: built.services }, (spec) => {
     const before = currentSpecs.find(({ Name }) => Name === spec.Name)

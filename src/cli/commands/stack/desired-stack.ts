@@ -46,6 +46,8 @@ export interface DesiredStack {
   readonly alwaysResolved?: readonly string[]
   /** whether tasks that have ended for good start again */
   readonly startsEnded?: boolean
+  /** as `WantedStack.Folders` */
+  readonly folders?: readonly string[]
   /** whether `up` deploys it; the output then need not match Docker's */
   readonly isProject?: boolean
   /** the services whose completion another one of the files awaits, even one that is not selected */
@@ -267,6 +269,7 @@ export function wantedStack({
   services,
   prune,
   startsEnded,
+  folders,
 }: Omit<DesiredStack, 'secrets'> & { readonly secrets: readonly (SecretSpec | DigestedSecret)[] }): WantedStack {
   return {
     Networks: networks.own,
@@ -276,6 +279,7 @@ export function wantedStack({
     Services: services,
     Prune: prune,
     ...(startsEnded && { StartEnded: true }),
+    ...(folders?.length && { Folders: folders }),
   }
 }
 

@@ -1,8 +1,9 @@
 // Says which volumes of `up` a `stack deploy` would replace with other data.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { leftByCreation, leftByUpdate } from '../../../api/projects/left-project-volumes.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
-import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
+import { placesOf, switchesAfterDown, switchesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -20,14 +21,22 @@ export async function leftVolumeTexts(
   if (wanted.length === 0 || plan.StoreVersion === undefined) return []
   const current = (await stackServices(client, plan.Stack)).map(({ Spec }) => Spec)
   const volumes = await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes')
+  const folders = volumes.flatMap(({ Name, Source }) => (isFolder(Name) && Source ? Name : []))
   return wanted.flatMap((spec) => {
     const before = current.find(({ Name }) => Name === spec.Name)
-    return (before ? leftByUpdate(before, spec, volumes) : leftByCreation(spec, current, volumes))
+    const places = placesOf(spec)
+    const ofFolders = before
+      ? switchesOf(before, places, folders)
+      : switchesAfterDown(volumes, spec.Name ?? '', places, folders)
+    return [
+      ...(before ? leftByUpdate(before, spec, volumes) : leftByCreation(spec, current, volumes)),
+      ...ofFolders.filter(([old]) => folders.includes(old.source)),
+    ]
       .filter(([old]) => !mayLeave.includes(old.source))
       .map(([old, next]) =>
         [
           switchSentence(spec.Name ?? '', [old, next], 'would now get'),
-          `That volume is from \`${PROGRAM} up\`. To keep the data, run in the project's folder: ${PROGRAM} up -p ${plan.Stack}`,
+          `That ${old.kind === 'volume' ? 'volume' : 'mount'} is from \`${PROGRAM} up\`. To keep the data, run in the project's folder: ${PROGRAM} up -p ${plan.Stack}`,
           `To continue without that data (it is not deleted), run \`${PROGRAM} stack deploy\` once with --leave-volume ${old.source}`,
         ].join('\n'),
       )

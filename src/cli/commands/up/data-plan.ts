@@ -248,11 +248,7 @@ async function planStayingFolder(site: DataSite, mounted: StayingPath, draft: Dr
   if ([folder.Path, recorded?.RealPath].includes(realPath(path))) {
     const place = { Path: folder.Path, NodeID: volume?.NodeID ?? folder.NodeID }
     if (!site.mayLook || (await isFolderOfNode(await context.client(), path, place)) !== false) return
-  } else if (
-    volume?.Source?.Path === folder.Path &&
-    volume.Source.FolderID === folderIdOf(path) &&
-    path !== folder.Path
-  )
+  } else if (recorded?.FolderID === folderIdOf(path) && path !== folder.Path)
     return void draft.refusals.push(movedText(mounted))
   if (!volume) return void (sends && draft.refusals.push(`--send: first run \`${PROGRAM} up\` without it`))
   const state = readFolder(path, context.clock.wallMs())

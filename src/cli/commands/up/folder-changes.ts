@@ -133,7 +133,7 @@ export function changeText(
   const restart = isStopped ? '' : ` restart ${services.join(', ')},`
   const down = isStopped ? '' : ` first run \`${PROGRAM} down\`, and then`
   const whole = isFolder(volume.Name)
-    ? 'They are too many to send, or binary files that have changed on both sides: copy them by hand while the services are stopped'
+    ? 'Only an admin can send them, while the node has the folder. Many files, or binary ones that have changed on both sides, must be copied by hand'
     : `To replace ALL data of the volume with ${shown}, and keep the present data in another volume,${down} ${way(['--send', name], [])}`
   const send =
     change.kind === 'files'

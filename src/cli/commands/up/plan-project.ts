@@ -229,6 +229,7 @@ export async function planProject(
           ...packed,
           startsEnded: true,
           isProject: true,
+          folders: loaded.paths.flatMap(({ folder }) => folder?.Path ?? []),
           alwaysResolved,
           migrations,
           ...(choice.isAlone && { prune: true }),

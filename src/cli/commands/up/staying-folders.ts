@@ -107,6 +107,7 @@ function entryOf(
     Path: folder.Path,
     NodeID: before?.NodeID ?? known.NodeID,
     RealPath: known.RealPath,
+    FolderID: known.FolderID,
     IsFile: known.IsFile,
     IsReadOnly: uses.every(({ mount }) => mount.read_only) && before?.IsReadOnly !== false,
     IsLocking: before?.IsLocking === true || inner.some((other) => isInFolder(path, other)),

@@ -84,15 +84,21 @@ export function nodeQuestions(
   })
 }
 
-/** @param findings the answers to `nodeQuestions`, by node id */
+/**
+ * @param findings the answers to `nodeQuestions`, by node id
+ * @param folders as `WantedStack.Folders`
+ */
 export function mountWarnings(
   view: StoreView,
   specs: readonly ServiceSpec[],
   findings: ReadonlyMap<string, NodeFindings>,
+  folders: readonly string[] = [],
 ): readonly string[] {
   const warnings = specs.flatMap((spec) => {
     const nodes = view.list('node').filter((node) => canRun(node, spec))
-    const sources = commonBindSources(spec).flatMap((source) => missingSource(spec, source, nodes, findings) ?? [])
+    const sources = commonBindSources(spec)
+      .filter(({ path }) => !folders.includes(path))
+      .flatMap((source) => missingSource(spec, source, nodes, findings) ?? [])
     const ofService = [
       ...sources,
       ...separateVolumes(spec, nodes),

@@ -31,9 +31,10 @@ export async function noteMovedIn(context: ControlContext, stack: string, given:
 
 function checkFolders(folders: readonly ComposeFolder[]): void {
   checkCount('folders from Compose in a project', LIMITS.composeFolders, folders.length)
-  for (const { Name, Path, RealPath, NodeID } of folders) {
+  for (const { Name, Path, RealPath, NodeID, FolderID } of folders) {
     if (
       [Name, Path, RealPath, NodeID].some((text) => text === '' || text.length > MAX_PATH_LENGTH) ||
+      FolderID.length > MAX_PATH_LENGTH ||
       !Path.startsWith('/')
     )
       throw invalidArgument(

@@ -229,7 +229,7 @@ async function sendPlan(
   const unlisted = specsWithUnlistedVolumes(view, specs)
   const findings = await askNodes(engines, nodeQuestions(view, [...specs, ...unlisted], call.rights.role === 'admin'))
   const dropped = given.Services.flatMap(({ Spec }) => droppedKeyWarnings(Spec, call.version))
-  const Warnings = [...(answer.Warnings ?? []), ...dropped, ...mountWarnings(view, specs, findings)]
+  const Warnings = [...(answer.Warnings ?? []), ...dropped, ...mountWarnings(view, specs, findings, wanted.Folders)]
   sendJson(call, 200, {
     ...answer,
     ImageVolumes: imageVolumesOf(specs, findings),

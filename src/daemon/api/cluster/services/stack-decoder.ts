@@ -55,4 +55,5 @@ export const wantedStackDecoder = object<WantedStack>({
   External: object<ExternalNames>({ Secrets: always(texts, []), Configs: always(texts, []) }),
   Prune: always(flag, false),
   StartEnded: flag,
+  Folders: texts,
 })
