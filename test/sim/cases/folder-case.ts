@@ -90,6 +90,8 @@ export interface FolderCase {
   readonly steps: readonly FolderStep[]
   /** How the operator ends a wait: by repairing the nodes, or by the printed command with this number. */
   readonly ending: 'repair' | number
+  /** Set if only one node has the folder at first, where `up` has taken it over from Compose. */
+  readonly isOfCompose?: true
 }
 
 const oneOf = fc.constantFrom
@@ -146,6 +148,8 @@ export const ANY_FOLDER_CASE: fc.Arbitrary<FolderCase> = fc
   })
   .map(withSense)
 
+export const ANY_COMPOSE_CASE: fc.Arbitrary<FolderCase> = ANY_FOLDER_CASE.map(asOfCompose)
+
 /** Whether a replica must find there what it has written. */
 export function isData({ data, label }: FolderCase): boolean {
   return label !== 'binds=anywhere' && !['empty folder', 'same files', 'log folder'].includes(data)
@@ -173,6 +177,23 @@ function withSense(given: FolderCase): FolderCase {
     ...(data.startsWith('same files') && { isLarge: false }),
     // A database writes from its start.
     ...(/late|stop/.test(data) && { program: 'app', company: company === 'database' ? 'none' : company }),
+  }
+}
+
+/** All replicas of a project share the folder, so its database has one. */
+function asOfCompose(given: FolderCase): FolderCase {
+  const data = /^(folder|mount point|same files changed)/.test(given.data) ? given.data : 'folder'
+  const isSingle = given.program !== 'app'
+  return {
+    ...given,
+    data,
+    replicas: isSingle ? 1 : given.replicas,
+    label: 'none',
+    company: given.company === 'database' ? 'reader' : given.company,
+    isCreated: true,
+    level: 'new',
+    steps: given.steps.filter(({ kind }) => !isSingle || kind !== 'scale to 2'),
+    isOfCompose: true,
   }
 }
 

@@ -24,7 +24,7 @@ function aCase(given: Partial<FolderCase>, ...kinds: readonly FolderStep['kind']
 }
 
 /** `make test` runs this many of the cases, and the soak runs the others. */
-const QUICK_CASES = 8
+const QUICK_CASES = 9
 
 const CASES = {
   'any program waits for its folder in a drain, until a printed command': aCase({ ending: 1 }, 'drain'),
@@ -33,6 +33,12 @@ const CASES = {
   'a copy made by hand takes over after `volume use`': aCase({ program: 'declared' }, 'move by hand', 'retire'),
   'a backup has the folder': aCase({ company: 'volume' }, 'back up'),
   'the replicas of a project share their volume': aCase({ data: 'project volume' }, 'scale to 2', 'drain'),
+  "all tasks of a project follow Compose's folder": aCase(
+    { isOfCompose: true, company: 'reader' },
+    'scale to 2',
+    'move',
+    'drain',
+  ),
   'a job gets no empty volume': aCase({ data: 'volume' }, 'run a job'),
   "a database keeps its image's volume": aCase({ data: 'image volume', program: 'postgres' }, 'crash', 'deploy again'),
   'each of two databases waits for its folder': aCase({ program: 'postgres', company: 'database' }, 'drain'),
@@ -58,4 +64,14 @@ soakTest('generated cases break no check', async (t) => {
   const first = Number(process.env.SEED ?? 1)
   for (let seed = first; seed < first + Number(process.env.ROUNDS ?? 200); seed++)
     t.strictSame(await runFolderCase(folderCaseOf(seed)), undefined, `folder-main.js --seed ${seed} --count 1`)
+})
+
+soakTest("nor do those with Compose's folder", async (t) => {
+  const first = Number(process.env.SEED ?? 1)
+  for (let seed = first; seed < first + Number(process.env.ROUNDS ?? 100); seed++)
+    t.strictSame(
+      await runFolderCase(folderCaseOf(seed, true)),
+      undefined,
+      `folder-main.js --compose --seed ${seed} --count 1`,
+    )
 })

@@ -13,6 +13,8 @@ export type FolderCheck =
   | 'own-data'
   /** The replicas of a project's service have one volume. */
   | 'replicas-share'
+  /** Every task of a project finds all writes to the folder that it has from Compose. */
+  | 'folder-is-shared'
   /** A job or a reader gets no empty volume in place of one with data. */
   | 'no-stand-in'
   /** No command deletes a folder's files. */
@@ -151,6 +153,9 @@ export class FolderLedger {
       const found = node.volumes.contentsOf(name) ?? []
       const what = `${serviceName}.${slot} starts on ${node.name} with ${found.length} writes in ${name}`
       const others = this.owned.filter(({ last }) => last.name === name)
+      const isChosen = [...this.#chosen.values()].some((isMeant) => isMeant(node, found))
+      if (this.#given.isOfCompose && isFolder(name) && !isChosen && !this.#released.has(serviceName))
+        if (others.some(({ last }) => !has(found, last))) this.#breach('folder-is-shared', what)
       if (!writes) {
         // A reader of a folder only prefers its node, unless its constraints exclude that.
         const waits = !isFolder(name) || (ties(this.#given) && Boolean(task.spec.Placement?.Constraints?.length))
@@ -191,7 +196,8 @@ export class FolderLedger {
   #isRuledOut({ spec }: Task, own: Owned): boolean {
     const isExcluded = ({ name }: CaseNode): boolean =>
       spec.Placement?.Constraints?.includes(`node.hostname!=${name}`) === true
-    return isFolder(own.last.name) && this.#given.label === 'none' && this.homesOf(own).some(isExcluded)
+    const { label, isOfCompose } = this.#given
+    return isFolder(own.last.name) && label === 'none' && !isOfCompose && this.homesOf(own).some(isExcluded)
   }
 
   #mayBorrow(name: string): boolean {

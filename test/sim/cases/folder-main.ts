@@ -6,15 +6,17 @@ import { errorMessage } from '../../../src/lib/errors.ts'
 import type { FolderCase } from './folder-case.ts'
 import { folderCaseOf, runFolderCase, shrinkFolderCase } from './run-folder-case.ts'
 
-const USAGE = `usage: folder-main.js [--seed N] [--count N] [--no-shrink] [--case JSON]
+const USAGE = `usage: folder-main.js [--seed N] [--count N] [--compose] [--no-shrink] [--case JSON]
   --seed N     the first seed; random by default
   --count N    how many cases; 100 by default
+  --compose    the folder is one that a project has kept from Compose
   --no-shrink  print failing cases as they were drawn
   --case JSON  run only this case, as a failure prints it, and print its events`
 
 const OPTIONS = {
   seed: { type: 'string', default: `${randomInt(2 ** 31)}` },
   count: { type: 'string', default: '100' },
+  compose: { type: 'boolean', default: false },
   'no-shrink': { type: 'boolean', default: false },
   case: { type: 'string' },
 } as const
@@ -23,17 +25,18 @@ interface Request {
   readonly first: number
   readonly count: number
   readonly shrinks: boolean
+  readonly compose: boolean
   readonly only: FolderCase | undefined
 }
 
 function readRequest(): Request {
   try {
-    const { seed, count, case: json, 'no-shrink': keeps } = parseArgs({ options: OPTIONS }).values
+    const { seed, count, compose, case: json, 'no-shrink': keeps } = parseArgs({ options: OPTIONS }).values
     if (!/^\d{1,10}$/.test(seed)) throw new Error('--seed takes a number of at most 10 digits')
     if (!/^[1-9]\d{0,6}$/.test(count)) throw new Error('--count takes a number from 1 to 9999999')
     const only = json === undefined ? undefined : (JSON.parse(json) as FolderCase)
     if (json !== undefined && !(only?.data && only.steps)) throw new Error('--case needs data and steps')
-    return { first: Number(seed), count: Number(count), shrinks: !keeps, only }
+    return { first: Number(seed), count: Number(count), shrinks: !keeps, compose, only }
   } catch (error) {
     console.error(`${errorMessage(error)}\n${USAGE}`)
     return process.exit(2)
@@ -46,10 +49,10 @@ async function passesOne(given: FolderCase): Promise<boolean> {
   return !failure
 }
 
-async function passesAll({ first, count, shrinks }: Request): Promise<boolean> {
+async function passesAll({ first, count, shrinks, compose }: Request): Promise<boolean> {
   let failures = 0
   for (let seed = first; seed < first + count; seed++) {
-    const drawn = folderCaseOf(seed)
+    const drawn = folderCaseOf(seed, compose)
     const failure = await runFolderCase(drawn)
     if (!failure) continue
     failures++

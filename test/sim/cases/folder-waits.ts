@@ -122,11 +122,16 @@ function hasRoom(world: FolderWorld, task: Task): boolean {
 function hasCause(world: FolderWorld): boolean {
   const { given, ledger, service } = world
   const constraints = service.spec.TaskTemplate?.Placement?.Constraints ?? []
-  const yields = given.level !== 'old' && given.label === 'none' && isFolder(world.source) && given.company !== 'volume'
+  const yields =
+    !given.isOfCompose &&
+    given.level !== 'old' &&
+    given.label === 'none' &&
+    isFolder(world.source) &&
+    given.company !== 'volume'
   const isBarred = (node: CaseNode): boolean =>
     !isOpen(world, node) || (!yields && constraints.includes(`node.hostname!=${node.name}`))
   const tying = ledger.owned.filter(({ last }) => ties(given) || !isFolder(last.name))
-  const alwaysTies = (ties(given) && given.label !== 'none') || given.company === 'volume'
+  const alwaysTies = given.isOfCompose || (ties(given) && given.label !== 'none') || given.company === 'volume'
   if (alwaysTies && tying.length === 0) return world.members.some(isBarred) || world.members.length < 3
   return tying.some((one) => ledger.homesOf(one).some(isBarred)) || (ties(given) && world.members.length < 3)
 }

@@ -5,8 +5,11 @@ import { LEVELS, OLDEST_LEVEL } from '../../../src/api/feature-levels.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
 import { errorMessage } from '../../../src/lib/errors.ts'
 import { createNetwork } from '../../../src/manager/control/networks/networks.ts'
+import { noteMovedIn } from '../../../src/manager/control/stacks/moved-in.ts'
+import { claimVolume } from '../../../src/manager/control/volumes/volume-claims.ts'
 import { updateTo } from '../../../src/manager/store/types.ts'
-import { ANY_FOLDER_CASE, type FolderCase } from './folder-case.ts'
+import { MOUNT_POINT } from '../machine/simulated-folders.ts'
+import { ANY_COMPOSE_CASE, ANY_FOLDER_CASE, type FolderCase } from './folder-case.ts'
 import { has } from './folder-ledger.ts'
 import { companySpec, mainSpec } from './folder-specs.ts'
 import { deploy, performFolderStep } from './folder-steps.ts'
@@ -33,8 +36,8 @@ export async function runFolderCase(
   return world.failure
 }
 
-export function folderCaseOf(seed: number): FolderCase {
-  return fc.sample(ANY_FOLDER_CASE, drawing(seed))[0]!
+export function folderCaseOf(seed: number, isOfCompose = false): FolderCase {
+  return fc.sample(isOfCompose ? ANY_COMPOSE_CASE : ANY_FOLDER_CASE, drawing(seed))[0]!
 }
 
 /** The smallest case that fast-check reaches from the seed's own, and that breaks the same check. */
@@ -47,7 +50,7 @@ export async function shrinkFolderCase(seed: number, finding: FolderFinding): Pr
     smallest = { ...found, given }
     return false
   }
-  await fc.check(fc.asyncProperty(ANY_FOLDER_CASE, holds), drawing(seed))
+  await fc.check(fc.asyncProperty(finding.given.isOfCompose ? ANY_COMPOSE_CASE : ANY_FOLDER_CASE, holds), drawing(seed))
   return smallest
 }
 
@@ -79,6 +82,7 @@ async function setUp(world: FolderWorld): Promise<void> {
   await clock.advance(1_000)
   await setLevel(world, given.level === 'new' ? LEVELS.folderData : OLDEST_LEVEL)
   await world.command('network create net', () => createNetwork(cluster.request(), { Name: 'net' }))
+  if (given.isOfCompose) await moveIn(world)
   for (const spec of [mainSpec(given, world.main), companySpec(given)]) {
     if (!spec) continue
     const refusal = await deploy(world, spec)
@@ -91,6 +95,20 @@ async function setUp(world: FolderWorld): Promise<void> {
   await setLevel(world, LEVELS.folderData)
   await world.settle()
   if (containers() !== before) world.breach('upgrade-is-quiet', 'a task is restarted')
+}
+
+/** The requests of the first `up`. Compose ran on the last node, which a task would not choose by itself. */
+async function moveIn(world: FolderWorld): Promise<void> {
+  const { cluster, source: Path, main: Service } = world
+  const home = cluster.nodes.at(-1)!
+  for (const node of cluster.nodes) if (node !== home && Path !== MOUNT_POINT) node.folders.set(Path, undefined)
+  const flags = { IsFile: false, IsReadOnly: false, IsLocking: false, IsInVolume: false }
+  const Folders = [{ Name: './data', Path, RealPath: Path, NodeID: home.name, FolderID: '', ...flags }]
+  const refusal = await world.command('up', async () => {
+    await claimVolume(cluster.request(), { Name: Path, Node: home.name, Slots: [{ Service, Slot: 1 }] })
+    await noteMovedIn(cluster.request(), 'shop', { Folders })
+  })
+  if (refusal) throw new Error(refusal)
 }
 
 /** Also lets nodes resume their tasks. */

@@ -144,9 +144,7 @@ t.test('a deployer has exactly these mounts, and a link does not widen them', OP
   await app.type(`${UP}; swarmctl user create ci --role deployer --stack app`)
   const asCi = 'swarmctl --as ci up --resolve-image never'
   await app.type(`sed -i '/db:/s/9999/9997/' compose.yaml; ${asCi} db`)
-  const below = await app.attempt(
-    `sed s,./data:/data,./data:/data\\,./data/sub:/sub, compose.yaml >x.yaml; ${asCi} -f x.yaml db`,
-  )
+  const below = await app.attempt(`sed 's#data:/data#&, ./data/sub:/sub#' compose.yaml >x.yaml; ${asCi} -f x.yaml db`)
   t.match(below, { code: 1, stderr: 'rule bind-mount' })
   const change = `sed -i s/9999/9998/ compose.yaml; ${asCi}`
   t.match(await app.attempt(change), { code: 1, stderr: `stack allow app --folder ${app.folder}/site` })
