@@ -60,7 +60,7 @@ class Requests {
   next(): Drawn {
     const rows = this.#api.server.requests
     const ofServices = rows.filter(({ method, path }) => method !== 'GET' && path.startsWith('/services'))
-    const ofReleases = rows.filter(({ method, path }) => method !== 'DELETE' && /releases|rollback/.test(path))
+    const ofReleases = rows.filter(({ method, path }) => method === 'POST' && /releases|rollback/.test(path))
     const { method, path: pattern } = this.#pick(
       this.#pick([rows, rows.filter(({ action }) => action === 'deploy'), ofServices, ofServices, ofReleases]),
     )

@@ -237,3 +237,7 @@ export interface RequiredVolume {
 export function stampsMatch(one: string, other: string): boolean {
   return one === '' || other === '' || one === other
 }
+
+export function isClaimOf(stack: string, claim: Pick<VolumeSlot, 'service' | 'stack'>): boolean {
+  return claim.stack === undefined ? claim.service.startsWith(`${stack}_`) : claim.stack === stack
+}

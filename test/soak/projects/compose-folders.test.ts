@@ -1,12 +1,10 @@
 // Projects whose data stays in the folders that the real Docker Compose had, on three hosts with a disk of their own each.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { projectRoot } from '../../../lab/layout.ts'
-import { ComposeInstallation, WITHOUT_COMPOSE } from '../../e2e/support/compose-installation.ts'
+import { type ComposeInstallation, WITHOUT_COMPOSE } from '../../e2e/support/compose-installation.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
+import { ownDisks } from '../support/own-disks.ts'
 import { ownCluster } from '../support/own-lab.ts'
 
 const OPTIONS = { skip: WITHOUT_COMPOSE, timeout: 900_000 }
@@ -18,23 +16,7 @@ const BOX =
 const cluster = await ownCluster(t, { workers: 2 })
 t.setTimeout(3_600_000)
 const [n1, n2] = cluster.lab.hosts as [LabHost, LabHost]
-const root = mkdtempSync(join(projectRoot, '.build/compose-folders-'))
-t.teardown(() => rmSync(root, { recursive: true }))
-const srv = join(root, 'srv')
-mkdirSync(srv)
-for (const host of cluster.lab.hosts) {
-  mkdirSync(join(root, host.name))
-  await host.exec(['mount', '--bind', join(root, host.name), srv])
-}
-
-/** A checkout at `path` below the host's own /srv. */
-function checkout(t: Test, path: string, files: Readonly<Record<string, string>>, host = n1): ComposeInstallation {
-  const project = new ComposeInstallation(t, '', host, n1)
-  project.folder = join(root, host.name, path)
-  project.write(files)
-  project.folder = join(srv, path)
-  return project
-}
+const { srv, checkout } = await ownDisks(t, cluster.lab.hosts)
 
 async function movedIn(t: Test, name: string, files: Readonly<Record<string, string>>): Promise<ComposeInstallation> {
   const project = checkout(t, name, files)

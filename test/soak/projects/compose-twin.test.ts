@@ -13,6 +13,7 @@ import { must } from '../../../lab/run.ts'
 import { LIMITS } from '../../../src/api/limits.ts'
 import { shell } from '../../e2e/support/volume-lab.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
+import { ownDisks } from '../support/own-disks.ts'
 import { type Entry, type Lines, onBoth, type Side, TwinProject, UP } from './twin-project.ts'
 
 const composeProgram = fromConda('docker-compose')
@@ -627,6 +628,46 @@ t.test('PostgreSQL behind nginx keeps its rows through an update, a drain, down 
   await must(['cp', '-a', project.path('compose'), moved.path('swarmctl')])
   await moved.must('swarmctl', UP.swarmctl)
   t.equal(await query('swarmctl', ROWS), `${items.join(' ')} only-in-compose`)
+})
+
+t.test('PostgreSQL moves in, to a second server and back, and returns to Compose with every row', LONG, async (t) => {
+  const { checkout } = await ownDisks(t, nodes)
+  const server = checkout(t, 'books', {
+    'compose.yaml': `services:
+  db: {image: "postgres:15-alpine", ${FAST}, restart: always, environment: {POSTGRES_PASSWORD: secret},
+    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 1s, start_period: 3m}, volumes: [./pgdata:/var/lib/postgresql/data]}
+`,
+    'nightly.sh': 'tar --numeric-owner -cf ../nightly.tar pgdata\n',
+  })
+  t.teardown(() => server.attempt('swarmctl down; docker compose down'))
+  const sql = (program: string, statement: string): Promise<string> =>
+    server.type(`${program} -T db psql -h 127.0.0.1 -U postgres -qAt -c "${statement}" </dev/null | xargs`)
+  const sell = (item: string): Promise<string> =>
+    sql('swarmctl compose exec', `insert into orders values ('${item}'); table orders`)
+  await server.type('docker compose up -d --wait')
+  await sql('docker compose exec', "create table orders as select 'compose' as item")
+  t.notMatch(await server.type('docker compose stop; swarmctl up --resolve-image never'), 'Filling')
+  t.equal(await sell('cluster'), 'compose cluster')
+
+  await sql('swarmctl compose exec', 'checkpoint')
+  await server.type(
+    'sh nightly.sh; mkdir ../drill; cp compose.yaml ../drill; tar --numeric-owner -xpf ../nightly.tar -C ../drill',
+  )
+  const drill = 'docker compose --project-directory ../drill'
+  await server.type(`${drill} up -d --wait`)
+  t.equal(await sql(`${drill} exec`, 'table orders'), 'compose cluster', "the host's backup has today's rows")
+  await server.type(`${drill} down`)
+
+  const moveTo = async (from: string, to: string): Promise<void> => {
+    await server.type(`swarmctl volume move ${from}/${server.folder}/pgdata ${to}; swarmctl up --resolve-image never`)
+    t.match(await swarmctl('service ps --filter desired-state=running --format {{.Node}} books_db'), to)
+  }
+  await moveTo('n1', 'n2')
+  t.equal(await sell('away'), 'compose cluster away')
+  await moveTo('n2', 'n1')
+  t.equal(await sell('back'), 'compose cluster away back')
+  await server.type('swarmctl down; docker compose up -d --wait')
+  t.equal(await sql('docker compose exec', 'table orders'), 'compose cluster away back', 'Compose has every row')
 })
 
 t.test('scripts back up and restore PostgreSQL with stop and start', LONG, async (t) => {

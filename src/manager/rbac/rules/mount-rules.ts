@@ -5,6 +5,7 @@ import { isVolumeName } from '../../../api/mounts/data-mounts.ts'
 import type { Service, Volume } from '../../../api/objects.ts'
 import type { Driver, Labels, MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { isClaimOf } from '../../../api/volumes/record.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { composeFolders } from '../../tasks/compose-folders.ts'
@@ -13,7 +14,7 @@ import { ANY, checkFields, type Fields, only } from './check-fields.ts'
 import { settingViolations } from './label-rules.ts'
 import { type NamePattern, namePattern, ownsName, stackIn, whyNotOwned } from './stack-names.ts'
 import type { Scope, Violation } from './violation.ts'
-import { type AdminMount, adminMounts, claimsOn, isClaimOf, volumeOwner } from './volume-owner.ts'
+import { type AdminMount, adminMounts, claimsOn, volumeOwner } from './volume-owner.ts'
 
 const NETWORK_FILE_SYSTEM = /^(nfs\d*|cifs|smb3)$/
 

@@ -7,6 +7,7 @@ import type { Service, Volume } from '../../../api/objects.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
 import { COMPOSE_PROJECT_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { isClaimOf } from '../../../api/volumes/record.ts'
 import type { StoreView } from '../../store/types.ts'
 import { stackIn } from './stack-names.ts'
 
@@ -59,8 +60,4 @@ export function isDeclared({ VolumeOptions }: MountSpec, spec: ServiceSpec): boo
 /** A slot's claim outlasts its service, so the data of a removed stack still belongs to that stack. */
 export function claimsOn({ slots, guest }: Volume): readonly Claim[] {
   return guest ? [...slots, guest] : slots
-}
-
-export function isClaimOf(stack: string, claim: Claim): boolean {
-  return claim.stack === undefined ? claim.service.startsWith(`${stack}_`) : claim.stack === stack
 }
