@@ -40,6 +40,8 @@ export const LEVELS = {
   imageDatabases: 18,
   /** A leader of 0.9.0 would forget what Compose has had of a project. */
   movedIn: 18,
+  /** A leader of 0.9.0 would open a port on every node, and a node of 0.9.0 cannot tell whether a port is meant for it. */
+  limitedPorts: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

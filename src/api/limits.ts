@@ -66,6 +66,8 @@ export const LIMITS = {
   stackExceptions: 200,
   /** The paths of one project whose data Compose had on a node. */
   composeFolders: 500,
+  /** The ranges of ports that Compose had published for one project. */
+  composePorts: 1_000,
   /** The unpacked size of an image from `--build`, per platform. */
   builtImageBytes: 20 * 1024 * MIB,
   /** Layers per image. The Docker Engine accepts no more. */

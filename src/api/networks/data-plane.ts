@@ -149,6 +149,8 @@ export interface PublishedPort {
   readonly target: number
   /** true: a node forwards connections on this port only to its own tasks of the service, if it has any */
   readonly preferLocal: boolean
+  /** The nodes that open the port; undefined: all. A 0.9.0 node ignores it. */
+  readonly nodeIds?: readonly string[]
 }
 
 /** A published port that nodes open only on some of their addresses. */
@@ -190,6 +192,8 @@ export interface OverlayService {
    * but forwards its connections as long as a task with the port in ingress mode serves.
    */
   readonly sharedPorts?: readonly (PublishedPort | AddressedPort)[]
+  /** Ports with `nodeIds`, in a field of their own so that a 0.9.0 node opens none. No data plane gets it; see ports-on-node.ts. */
+  readonly limited?: PortLists
   /** connections from one client address go to the same task as long as the set of tasks stays the same */
   readonly affinity: boolean
   /** A service with only routes has a record on the ingress network just while this or `external` is set. */
@@ -201,6 +205,8 @@ export interface OverlayService {
   /** Set with `external` on the ingress network, for a service that the HTTP proxy sends requests to. */
   readonly externalRoutes?: ExternalRoutes
 }
+
+export type PortLists = Pick<OverlayService, 'ports' | 'portsAt' | 'sharedPorts'>
 
 export interface ExternalRoutes {
   /** the host's ports that the service's routes name */

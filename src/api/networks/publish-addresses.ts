@@ -11,6 +11,9 @@ import type { Labels, PortConfig, ServiceSpec } from '../spec.ts'
  */
 export const PUBLISH_LABEL_PREFIX = 'io.swarmctl.publish.'
 
+/** The label that names the node of all ports of a service (api/projects/limited-ports.ts). */
+export const PUBLISH_ON_LABEL = 'io.swarmctl.publish-on'
+
 export const TARGET_LABEL_PREFIX = `${PUBLISH_LABEL_PREFIX}target-`
 
 export interface PublishedNumber {
@@ -140,15 +143,16 @@ export function addressesHere(wanted: readonly string[], here: readonly NodeAddr
 }
 
 /**
- * Whether the old and the new labels publish each host-mode port on the same addresses. If they do not, tasks have to
- * be replaced, because host-mode ports belong to the container.
+ * Whether the old and the new labels publish each host-mode port on the same addresses and nodes. If they do not, tasks have
+ * to be replaced, because host-mode ports belong to the container.
  */
 export function sameHostAddresses(
   ports: readonly PortConfig[] | undefined,
   a: Labels | undefined,
   b: Labels | undefined,
 ): boolean {
-  const text = (labels: Labels | undefined, port: PortConfig) => addressesOfPort(labels, port).toSorted().join()
+  const text = (labels: Labels | undefined, port: PortConfig) =>
+    [labels?.[PUBLISH_ON_LABEL], ...addressesOfPort(labels, port).toSorted()].join()
   return (ports ?? []).every((port) => port.PublishMode !== 'host' || text(a, port) === text(b, port))
 }
 

@@ -19,6 +19,7 @@ export type ProblemKind =
   | 'route-failing'
   | 'route-secret'
   | 'external-refused'
+  | 'port-closed'
   | 'service-stuck'
   | 'update-paused'
   | 'release-failed'

@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto'
 import type { Node } from '../objects.ts'
 import { formerNodeName } from '../services/service-labels.ts'
+import { EVERY_NODE, SERVICE } from '../settings/services.ts'
 import type { Labels, ServiceSpec, TaskSpec } from '../spec.ts'
 import { PROJECT_NODE_ID_LABEL, PROJECT_NODE_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
@@ -63,8 +64,16 @@ export function formerNodePin(labels: Labels | undefined): NodePin | undefined {
   return name === undefined ? undefined : { stack: labels?.[STACK_LABEL] ?? '', name, nodeId: '' }
 }
 
+/** The pin to the node that a label names for the service's ports. */
+export function publishPin(labels: Labels | undefined): NodePin | undefined {
+  const name = labels?.[SERVICE.publishOn.label]
+  return name && name !== EVERY_NODE ? { stack: labels[STACK_LABEL] ?? '', name, nodeId: '' } : undefined
+}
+
 export function pinsOf({ Labels, TaskTemplate }: ServiceSpec): readonly NodePin[] {
-  return [projectPin(Labels, TaskTemplate), formerNodePin(Labels)].filter((pin) => pin !== undefined)
+  return [projectPin(Labels, TaskTemplate), formerNodePin(Labels), publishPin(Labels)].filter(
+    (pin) => pin !== undefined,
+  )
 }
 
 /** The constraints alone do not tell, because another node may have taken the name. */

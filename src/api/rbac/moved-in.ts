@@ -1,10 +1,11 @@
 // What the cluster remembers of a project that Docker Compose has run on its nodes. It lies in the stack's record, so it outlives `down`.
 
-import { always, type Decoder, flag, list, object, text } from '../validation/decode.ts'
+import { always, type Decoder, flag, list, object, text, uint32 } from '../validation/decode.ts'
 
 /** Also the body and the answer of `/swarmd/stacks/{id}/moved-in`. A request replaces the fields that it has. */
 export interface MovedIn {
   readonly Folders?: readonly ComposeFolder[]
+  readonly Ports?: readonly ComposePorts[]
 }
 
 /** A path of the project that counts as data, and that Compose's containers had mounted on a node. */
@@ -28,6 +29,27 @@ export interface ComposeFolder {
   readonly IsInVolume: boolean
 }
 
+/** A range of ports that Compose's containers had published on a node. They are open only there (api/projects/limited-ports.ts). */
+export interface ComposePorts {
+  readonly Protocol: string
+  readonly First: number
+  readonly Last: number
+  /** Empty if the range has published numbers. If the engine chose those: the service, and the range has the ports of its container. */
+  readonly Service: string
+  /** the node's host name and id on the day of the move */
+  readonly Hostname: string
+  readonly NodeID: string
+}
+
+const portsDecoder: Decoder<ComposePorts> = object<ComposePorts>({
+  Protocol: always(text, 'tcp'),
+  First: always(uint32, 0),
+  Last: always(uint32, 0),
+  Service: always(text, ''),
+  Hostname: always(text, ''),
+  NodeID: always(text, ''),
+})
+
 const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
   Name: always(text, ''),
   Path: always(text, ''),
@@ -42,6 +64,7 @@ const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
 
 export const movedInDecoder: Decoder<MovedIn> = object<MovedIn>({
   Folders: field(folderDecoder),
+  Ports: field(portsDecoder),
 })
 
 /** An empty list clears the stored one, so it must not count as absent. */

@@ -17,6 +17,7 @@ import { exposedKeys } from '../networks/exposed-keys.ts'
 import {
   MAX_ADDRESSES,
   PUBLISH_LABEL_PREFIX,
+  PUBLISH_ON_LABEL,
   publishProblem,
   TARGET_LABEL_PREFIX,
 } from '../networks/publish-addresses.ts'
@@ -38,6 +39,9 @@ import { type Format, rowMaker, type Setting } from './setting.ts'
 const MAX_DRAIN_MS = 3_600_000
 /** every port of TCP and UDP */
 const MAX_EXPOSED = 2 * 65_535
+
+/** The value of `io.swarmctl.publish-on` that names no node. */
+export const EVERY_NODE = 'every-node'
 
 interface LocalPort {
   readonly published: number
@@ -252,6 +256,14 @@ export const SERVICE = {
     format: NODE_ADDRESSES,
     unset: 'all addresses',
     role: 'deployer',
+  }),
+  publishOn: row({
+    label: PUBLISH_ON_LABEL,
+    help: 'the node on which the service’s published ports are open; `up` keeps the label',
+    format: formatOf(`${EVERY_NODE}, or a host name`, [EVERY_NODE], (text) => /^[\w.-]{1,253}$/.exec(text)?.[0]),
+    unset: 'every node, but a port that `up` has taken over stays on the node where Compose had it',
+    role: 'deployer',
+    level: LEVELS.limitedPorts,
   }),
   staticAddress: row({
     label: staticAddressLabel('NETWORK'),

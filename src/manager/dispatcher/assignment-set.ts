@@ -20,6 +20,7 @@ import type { StoreView } from '../store/types.ts'
 import { realPathsOf } from '../tasks/compose-folders.ts'
 import { loginOfTasks } from '../tasks/job-runs.ts'
 import { isAwaitedToComplete } from '../tasks/migrations.ts'
+import { withOpenHostPorts } from '../tasks/port-nodes.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { sharedPlacesOf } from '../tasks/shared-places.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
@@ -227,7 +228,9 @@ export class AssignmentSet {
     const { serviceLabels } = withPresentRole(view, timed)
     const role = serviceLabels === timed.serviceLabels ? [] : [`database=${serviceLabels[DATABASE_LABEL] ?? ''}`]
     const successor = added.hasWaitingSuccessor ? ['successor'] : []
+    const open = withOpenHostPorts(view, task)
     const marks = [
+      ...(open === task ? [] : [`ports=${open.endpoint?.ports.length}`]),
       ...(added.isAwaitedToComplete ? ['awaited'] : []),
       ...successor,
       ...role,
@@ -243,7 +246,7 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    set.push({ kind: 'task', task: withDatabaseMark(view, { ...withHostname(task), serviceLabels, ...added }) })
+    set.push({ kind: 'task', task: withDatabaseMark(view, { ...withHostname(open), serviceLabels, ...added }) })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { withMember } from '../../api/messages/resumption.ts'
 import type { ConnectionHold, DataPlaneKey } from '../../api/networks/data-plane.ts'
+import { hasLimitedPorts } from '../../api/networks/ports-on-node.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Node, StoreObject, Task } from '../../api/objects.ts'
 import { externalHost } from '../../api/services/external-host.ts'
@@ -78,6 +79,8 @@ export class DataPlaneIndex {
   readonly #holds = new Map<string, ConnectionHold>()
   /** The ids of the tasks whose records depend on the other tasks of their slot (silent-task.ts), by `slotKey`. */
   readonly #silent = new SetMap()
+  /** The ids of the services whose records name the nodes of a port. */
+  readonly #limited = new Set<string>()
 
   constructor(view: StoreView, smallUpTo?: number, routePortsOf?: RoutePortsOf) {
     this.#routePortsOf = routePortsOf
@@ -97,6 +100,7 @@ export class DataPlaneIndex {
     this.#changing.clear()
     this.#holds.clear()
     this.#silent.clear()
+    this.#limited.clear()
   }
 
   setHold(serviceId: string, hold: ConnectionHold | undefined): void {
@@ -172,11 +176,14 @@ export class DataPlaneIndex {
       case 'volume':
         if (hasCopies(event.old) !== hasCopies(event.new)) this.#claimantsChanged(event.new ?? event.old)
         break
+      case 'stack':
+        for (const stack of new Set([event.old, event.new].flatMap((one) => (one?.kind === 'stack' ? one.name : []))))
+          for (const { id } of this.#view.servicesOfStack(stack)) this.#refreshService(id)
+        break
       case 'secret':
       case 'config':
       case 'certificate':
       case 'user':
-      case 'stack':
       case 'release':
       case 'revision':
       case 'audit':
@@ -192,6 +199,7 @@ export class DataPlaneIndex {
    */
   #nodeChanged({ id, old, new: next }: StoreEvent): void {
     this.#peerChanged(id)
+    if (identityOf(old) !== identityOf(next)) for (const one of [...this.#limited]) this.#refreshService(one)
     const before = old?.kind === 'node' ? factsOf(old) : ''
     const after = next?.kind === 'node' ? factsOf(next) : ''
     if (before === after) return
@@ -292,6 +300,11 @@ export class DataPlaneIndex {
     const scope = this.#scopes.get(name)
     if (!scope) return
     const record = deriveRecord(this.#view, key, { concessions: this.#concessions, holds: this.#holds })
+    if (key.kind === 'overlay-service' && name === this.#view.ingressNetwork()?.id) {
+      const [serviceId = ''] = key.id.split('/')
+      if (record?.kind === 'overlay-service' && hasLimitedPorts(record.service)) this.#limited.add(serviceId)
+      else this.#limited.delete(serviceId)
+    }
     this.#put(scope, key, record && recordEntry(record, ''))
   }
 
@@ -351,6 +364,12 @@ export class DataPlaneIndex {
 function factsOf(node: Node): string {
   const { Hostname, Platform } = node.description
   return JSON.stringify([node.number, node.status.state === 'down', isBypassed(node), Hostname, Platform])
+}
+
+/** The facts that decide whether a limited port is open on the node, as a text for comparison. */
+function identityOf(node: StoreEvent['old']): string {
+  if (node?.kind !== 'node') return ''
+  return JSON.stringify([node.description.Hostname, node.status.address, node.pinMarks, node.olderLevel])
 }
 
 function slotKey({ serviceId, slot }: Task): string {

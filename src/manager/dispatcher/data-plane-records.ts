@@ -1,5 +1,6 @@
 // Derives the data plane records (peers, networks, end points and services) from stored objects. Pure.
 
+import { LEVELS } from '../../api/feature-levels.ts'
 import type {
   AddressedPort,
   ConnectionHold,
@@ -8,6 +9,7 @@ import type {
   OverlayEndpoint,
   OverlayService,
   Peer,
+  PortLists,
   PublishedPort,
 } from '../../api/networks/data-plane.ts'
 import { isNodeLocal } from '../../api/networks/node-local-network.ts'
@@ -37,6 +39,7 @@ import { servingHost } from '../tasks/external.ts'
 import { offeredVirtualIps } from '../tasks/live-specs.ts'
 import { isBypassed } from '../tasks/missing-node.ts'
 import { lacksJoiner } from '../tasks/pods.ts'
+import { portNodes } from '../tasks/port-nodes.ts'
 import { getsTraffic, hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
 import { externalRoutes } from './data-plane-external.ts'
@@ -44,7 +47,7 @@ import { silenceOf } from './silent-task.ts'
 
 type RecordView = Pick<
   StoreView,
-  'get' | 'list' | 'cluster' | 'tasksOfService' | 'tasksOfNode' | 'tasksOfSlot' | 'volumesOfSlot'
+  'get' | 'byName' | 'list' | 'cluster' | 'tasksOfService' | 'tasksOfNode' | 'tasksOfSlot' | 'volumesOfSlot'
 >
 
 /** Returns a back end's `OverlayEndpoint.routePorts`. The answer changes only with the task and with the specs of its service. */
@@ -273,43 +276,77 @@ function serviceRecord(
     ...(hostname && { hostname }),
     ...(external && { external, ...(isForProxy && { externalRoutes: externalRoutes(view, service) }) }),
   }
-  return { kind: 'overlay-service', service: network.spec.Ingress ? withPorts(overlay, service, conceded) : overlay }
+  return {
+    kind: 'overlay-service',
+    service: network.spec.Ingress ? withPorts(view, overlay, service, conceded) : overlay,
+  }
 }
 
-function withPorts(overlay: OverlayService, service: Service, conceded: readonly Concession[]): OverlayService {
-  const ports: PublishedPort[] = []
-  const portsAt: AddressedPort[] = []
-  const sharedPorts: (PublishedPort | AddressedPort)[] = []
+function withPorts(
+  view: RecordView,
+  overlay: OverlayService,
+  service: Service,
+  conceded: readonly Concession[],
+): OverlayService {
+  const [known, hidden]: readonly [ListedPort[], ListedPort[]] = [[], []]
   const onHosts = new Set(heldPorts(service).flatMap((port) => (port.PublishMode === 'host' ? portKeyOf(port) : [])))
-  for (const [key, { port, spec }] of ingressPortsInUse(service)) {
+  for (const [key, { port, spec, nodes }] of ingressPortsInUse(view, service)) {
     const { Protocol: protocol = 'tcp', PublishedPort: published = 0, TargetPort: target = 0 } = port
     const concedes = (kind: 'port' | 'shared-port'): boolean =>
       conceded.some((one) => one.kind === kind && one.protocol === protocol && one.published === published)
     if (concedes('port')) continue
-    const open = { protocol, published, target, preferLocal: prefersLocal(spec.Labels, { protocol, published }) }
     const addresses = addressesOfOpenPort(spec, port)
-    if ((service.liveSpecs && onHosts.has(key)) || concedes('shared-port'))
-      sharedPorts.push(addresses.length === 0 ? open : { ...open, addresses })
-    else if (addresses.length === 0) ports.push(open)
-    else portsAt.push({ ...open, addresses })
+    const open = {
+      ...{ protocol, published, target, preferLocal: prefersLocal(spec.Labels, { protocol, published }) },
+      ...(nodes && { nodeIds: nodes.map(({ id }) => id).sort() }),
+    }
+    // If the port's own node runs 0.9.0, it must see the port, although all other nodes of that version then open it too.
+    const isHidden = nodes?.every(({ olderLevel = Infinity }) => olderLevel >= LEVELS.limitedPorts)
+    const isShared = (service.liveSpecs !== undefined && onHosts.has(key)) || concedes('shared-port')
+    const list = isHidden ? hidden : known
+    list.push({ port: addresses.length === 0 ? open : { ...open, addresses }, isShared })
   }
-  return { ...overlay, ports, ...(portsAt.length > 0 && { portsAt }), ...(sharedPorts.length > 0 && { sharedPorts }) }
+  return { ...overlay, ...portLists(known), ...(hidden.length > 0 && { limited: portLists(hidden) }) }
 }
 
-/** Each port in ingress mode, with the newest spec that publishes it. */
-function ingressPortsInUse({
-  spec,
-  endpoint,
-  liveSpecs = [],
-}: Service): ReadonlyMap<string, { readonly port: PortConfig; readonly spec: ServiceSpec }> {
+interface ListedPort {
+  readonly port: PublishedPort | AddressedPort
+  readonly isShared: boolean
+}
+
+function portLists(all: readonly ListedPort[]): PortLists {
+  const own = all.flatMap(({ port, isShared }) => (isShared ? [] : port))
+  const portsAt = own.filter((port): port is AddressedPort => 'addresses' in port)
+  const sharedPorts = all.flatMap(({ port, isShared }) => (isShared ? port : []))
+  return {
+    ports: own.filter((port) => !('addresses' in port)),
+    ...(portsAt.length > 0 && { portsAt }),
+    ...(sharedPorts.length > 0 && { sharedPorts }),
+  }
+}
+
+interface PortInUse {
+  readonly port: PortConfig
+  /** the newest spec that publishes it */
+  readonly spec: ServiceSpec
+  /** undefined: it is open on every node */
+  readonly nodes: readonly Node[] | undefined
+}
+
+/** Each port in ingress mode. */
+function ingressPortsInUse(
+  view: RecordView,
+  { spec, endpoint, liveSpecs = [] }: Service,
+): ReadonlyMap<string, PortInUse> {
   // Until the allocator has seen a new spec, the endpoint has the ports of the spec before, to which the new labels do not apply.
   const isAllocated = liveSpecs.length === 0 || specsEqual(spec.EndpointSpec, endpoint?.spec)
   const versions = [...liveSpecs, { spec, ports: isAllocated ? (endpoint?.ports ?? []) : [] }]
   return new Map(
-    versions.flatMap((version) =>
-      version.ports
+    versions.flatMap((version) => {
+      const nodes = portNodes(view, { ...spec, EndpointSpec: version.spec.EndpointSpec ?? {} }, version.ports)
+      return version.ports
         .filter(({ PublishMode = 'ingress', PublishedPort }) => PublishMode === 'ingress' && PublishedPort)
-        .map((port) => [portKeyOf(port), { port, spec: version.spec }] as const),
-    ),
+        .map((port) => [portKeyOf(port), { port, spec: version.spec, nodes: nodes.get(port) }] as const)
+    }),
   )
 }

@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Node } from '../../api/objects.ts'
+import { composePin } from '../../api/projects/limited-ports.ts'
 import { isPinnedTo, isSameHostname, type NodePin, type PinMark, pinKey, pinsOf } from '../../api/projects/node-pin.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
@@ -24,7 +25,7 @@ export function renamedNode(view: StoreView, before: Node, next: Node): RenamedN
   const marks: Record<string, PinMark> = {}
   const hostnames: Record<string, string> = {}
   const losers = new Map<string, Node>()
-  for (const [key, pin] of pinsInUse(view)) {
+  for (const [key, pin] of [...pinsInUse(view), ...portPins(view)]) {
     const lastName = cluster.pinnedHostnames?.[key] ?? pin.name
     const holders = view.list('node').filter((node) => node.id !== before.id && isPinnedTo(pin, node))
     const wasHolder = !!old && isPinnedTo(pin, before)
@@ -75,6 +76,14 @@ function pinsInUse(view: StoreView): ReadonlyMap<string, NodePin> {
     ...view.list('revision').map(({ spec }) => spec),
   ]
   return new Map(specs.flatMap(pinsOf).map((pin) => [pinKey(pin), pin]))
+}
+
+/** `inheritedPins` leaves these out: a port must not open on a machine that has only taken a name that became free. */
+function portPins(view: StoreView): ReadonlyMap<string, NodePin> {
+  const pins = view
+    .list('stack')
+    .flatMap(({ name, movedIn }) => movedIn?.Ports?.map((one) => composePin(name, one)) ?? [])
+  return new Map(pins.map((pin) => [pinKey(pin), pin]))
 }
 
 /** A node keeps its pin, unless it has shared its name with a running node that has more right to the project. */

@@ -3,11 +3,12 @@
 // controller's keys are service ids.
 
 import { ADDRESS_NOT_HERE, type DataPlaneProblem } from '../../api/networks/data-plane.ts'
-import { ingressPorts } from '../../api/object-facts.ts'
+import { hasIngressMode, ingressPorts } from '../../api/object-facts.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import { type Controller, type Decision, NOTHING, type Problem, type ReconcileContext } from '../loop/controller.ts'
 import { serviceProblem } from '../loop/service-problem.ts'
 import { objectsOf, type StoreEvent, type StoreView } from '../store/types.ts'
+import { portNodes } from '../tasks/port-nodes.ts'
 
 const IN_USE = 'PORT_IN_USE'
 /** Maximum number of nodes in one message. */
@@ -65,19 +66,24 @@ function problemOf(view: StoreView, service: Service): Problem | undefined {
       .filter(({ subject }) => ports.has(subject))
       .map(({ message }) => `node ${node.description.Hostname ?? node.id}: ${message}`),
   )
-  if (found.length === 0) return nowhere(nodes, ports)
+  if (found.length === 0) return nowhere(view, service)
   const more = found.length > MAX_NODES ? `; and ${found.length - MAX_NODES} more` : ''
   return { code: IN_USE, message: `${found.slice(0, MAX_NODES).join('; ')}${more}` }
 }
 
 /**
- * It is normal that some nodes lack the IP address on which a port is published. Returns a problem only if all ready nodes lack the
- * address.
+ * It is normal that some nodes lack the IP address on which a port is published. Returns a problem only if all ready nodes that should
+ * open the port lack the address.
  */
-function nowhere(nodes: readonly Node[], ports: ReadonlySet<string>): Problem | undefined {
-  const able = nodes.filter(({ status, dataPath }) => status.state === 'ready' && dataPath !== undefined)
-  const lacks = (node: Node, port: string) => unserved(node, ADDRESS_NOT_HERE).some(({ subject }) => subject === port)
-  const port = able.length === 0 ? undefined : [...ports].find((one) => able.every((node) => lacks(node, one)))
+function nowhere(view: StoreView, { spec, endpoint }: Service): Problem | undefined {
+  const ports = (endpoint?.ports ?? []).filter(hasIngressMode)
+  const [all, limited] = [view.list('node'), portNodes(view, spec, ports)]
+  const isAble = ({ status, dataPath }: Node): boolean => status.state === 'ready' && dataPath !== undefined
+  const [port] = ports.flatMap((one) => {
+    const [name, nodes] = [`${one.PublishedPort}/${one.Protocol ?? 'tcp'}`, limited.get(one) ?? all]
+    const lacks = (node: Node): boolean => unserved(node, ADDRESS_NOT_HERE).some(({ subject }) => subject === name)
+    return nodes.some(isAble) && nodes.every((node) => !isAble(node) || lacks(node)) ? name : []
+  })
   if (port === undefined) return undefined
   return {
     code: ADDRESS_NOT_HERE,

@@ -10,6 +10,7 @@ import { backupHints, backupProblems } from './backups.ts'
 import { bindDataProblems } from './bind-data.ts'
 import { userCertificateProblems, webCertificateProblems } from './certificates.ts'
 import { channelProblems } from './channels.ts'
+import { closedPortProblem } from './closed-ports.ts'
 import { composeWriterProblems } from './compose-writers.ts'
 import { emptyReplicaHints } from './empty-replica-hints.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
@@ -108,11 +109,20 @@ interface Evaluated {
   readonly ofJobs: ProblemJson[]
   readonly ofUpdates: ProblemJson[]
   readonly ofServers: ProblemJson[]
+  readonly ofPorts: ProblemJson[]
 }
 
 function* evaluate(view: StoreView, services: readonly Service[], facts: ProblemFacts): Steps<Evaluated> {
   const { nowMs, hasLeader } = facts
-  const evaluated: Evaluated = { counts: [], down: [], ofReplicas: [], ofJobs: [], ofUpdates: [], ofServers: [] }
+  const evaluated: Evaluated = {
+    counts: [],
+    down: [],
+    ofReplicas: [],
+    ofJobs: [],
+    ofUpdates: [],
+    ofServers: [],
+    ofPorts: [],
+  }
   const note = (list: ProblemJson[], find: () => ProblemJson | undefined): void => {
     const problem = hasLeader && find()
     if (problem) list.push(problem)
@@ -130,6 +140,7 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
       if (problem) evaluated.ofReplicas.push(problem)
       else if (hasLeader && isServiceDown(view, count, nowMs) && !onlyFinishes(view, count, nowMs))
         evaluated.down.push(service.spec.Name ?? '')
+      note(evaluated.ofPorts, () => closedPortProblem(view, service))
       note(evaluated.ofUpdates, () => updateProblem(view, service, nowMs))
     }
   }
@@ -173,7 +184,7 @@ function listed(
 function problemsOf(
   view: StoreView,
   facts: ProblemFacts,
-  { ofReplicas, ofJobs, ofUpdates, ofServers }: Evaluated,
+  { ofReplicas, ofJobs, ofUpdates, ofServers, ofPorts }: Evaluated,
 ): readonly ProblemJson[] {
   const { nowMs } = facts
   return [
@@ -190,6 +201,7 @@ function problemsOf(
     ...routeProblems(view),
     ...routeSecretProblems(view),
     ...ofReplicas,
+    ...ofPorts,
     ...ofJobs,
     ...releaseProblems(view, nowMs),
     ...ofUpdates,

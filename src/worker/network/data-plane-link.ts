@@ -12,6 +12,7 @@ import {
   type OverlayEndpoint,
 } from '../../api/networks/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/networks/node-ranges.ts'
+import { withPortsOn } from '../../api/networks/ports-on-node.ts'
 import type { Task, TaskStatus } from '../../api/objects.ts'
 import { isTerminal } from '../../api/spec.ts'
 import { DEFAULT_DATA_PATH_PORT } from '../../api/validation/defaults.ts'
@@ -246,6 +247,8 @@ export class DataPlaneLink {
         removed.push(key)
       } else if (record.kind === 'end-point' && this.#failed.has(key.id))
         set.push({ ...record, endpoint: { ...record.endpoint, doubt: 'dead' } })
+      else if (record.kind === 'overlay-service')
+        set.push({ ...record, service: withPortsOn(self.nodeId, record.service) })
       else set.push(record)
       if (!record) this.#held.delete(key.id)
     }

@@ -4,6 +4,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { type DataPlaneKey, type DataPlaneRecord, dataPlaneKey } from '../../../src/api/networks/data-plane.ts'
+import { withPortsOn } from '../../../src/api/networks/ports-on-node.ts'
 import type { Node } from '../../../src/api/objects.ts'
 import { isTerminal } from '../../../src/api/spec.ts'
 import { deriveRecord, networksOfService, peerOf } from '../../../src/manager/dispatcher/data-plane-records.ts'
@@ -98,7 +99,9 @@ export function dataPlaneComplaints(store: Store, machines: readonly SimMachine[
     const wrong: string[] = []
     for (const record of expectedRecords(store, files.nodeId)) {
       const text = textOf(dataPlaneKey(record))
-      if (!isDeepStrictEqual(found.get(text), record)) wrong.push(`${text} is ${found.has(text) ? 'old' : 'missing'}`)
+      const own =
+        record.kind === 'overlay-service' ? { ...record, service: withPortsOn(files.nodeId, record.service) } : record
+      if (!isDeepStrictEqual(found.get(text), own)) wrong.push(`${text} is ${found.has(text) ? 'old' : 'missing'}`)
       found.delete(text)
     }
     wrong.push(...[...found.keys()].map((text) => `${text} is left`))

@@ -39,6 +39,7 @@ function waysTo(task: Task, service: Service, view: StoreView): readonly string[
       {
         get,
         list: (kind) => view.list(kind),
+        byName: () => undefined,
         cluster: () => view.cluster(),
         tasksOfService: (id) => view.tasksOfService(id),
         tasksOfNode: () => [],

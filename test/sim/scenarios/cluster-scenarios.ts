@@ -15,6 +15,7 @@ import { HOSTNAME_SCENARIOS } from './scenario-hostnames.ts'
 import { LISTENING_SCENARIOS } from './scenario-listening.ts'
 import { MACHINE_SCENARIOS } from './scenario-machines.ts'
 import { POD_SCENARIOS } from './scenario-pods.ts'
+import { PORT_SCENARIOS } from './scenario-ports.ts'
 import { RELEASE_SCENARIOS } from './scenario-releases.ts'
 import { SERVER_STEP_SCENARIOS } from './scenario-server-steps.ts'
 import { SERVER_SCENARIOS } from './scenario-servers.ts'
@@ -33,6 +34,7 @@ const WITHOUT_RELEASES = {
   ...SERVER_SCENARIOS,
   ...HOSTNAME_SCENARIOS,
   ...COMPOSE_SCENARIOS,
+  ...PORT_SCENARIOS,
 }
 const WITH_RELEASES = { ...FIRST_START_SCENARIOS, ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS, ...BACKUP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS, ...FLOOR_SCENARIOS }

@@ -14,6 +14,7 @@ export type ClusterProperty =
   | 'the services of a refused node return'
   | 'unique names, ports and numbers'
   | 'unique addresses'
+  | 'a port from Compose stays on its node'
   | 'a login is not lost'
   | 'a login changes only with an update'
   | 'a rollback takes the login that works'

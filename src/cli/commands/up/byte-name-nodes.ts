@@ -14,7 +14,7 @@ const OLD_VERSION = /^0\.[1-9]\./
 
 /** @param names of files, and the targets of links @throws {CliError} */
 export function requireNodesForNames(nodes: readonly NodeJson[], names: readonly string[]): void {
-  const [old, name] = [nodes.find(isOld), names.find((one) => !isUtf8Name(one))]
+  const [old, name] = [nodes.find(isOldNode), names.find((one) => !isUtf8Name(one))]
   if (old && name !== undefined)
     throw new CliError(
       `the name ${printable(name)} is not UTF-8, and swarmd on ${old.Description?.Hostname} is too old for that: upgrade it, or rename the file`,
@@ -23,7 +23,7 @@ export function requireNodesForNames(nodes: readonly NodeJson[], names: readonly
 
 /** A pack may go to any node. @throws {CliError} */
 export function requireNodesForPacks(nodes: readonly NodeJson[], desired: DesiredStack): void {
-  if (!nodes.some(isOld)) return
+  if (!nodes.some(isOldNode)) return
   for (const [mounted, parts] of groupBy(desired.secrets, ({ Name }) => packedPath(desired, Name) ?? '')) {
     if (mounted === '') continue
     const entries = decodePack(Buffer.concat(parts.map(({ Data = '' }) => Buffer.from(Data, 'base64'))))
@@ -32,6 +32,6 @@ export function requireNodesForPacks(nodes: readonly NodeJson[], desired: Desire
   }
 }
 
-function isOld({ Description }: NodeJson): boolean {
+export function isOldNode({ Description }: NodeJson): boolean {
   return OLD_VERSION.test(Description?.SwarmdVersion ?? '')
 }

@@ -30,6 +30,8 @@ export interface ComposeContainer {
   readonly failingCheck?: readonly string[] | undefined
   /** the names of its networks */
   readonly networks: readonly string[]
+  /** its published ports, by the container's port: `80/tcp`. `HostPort` is a number, a range, or empty if the engine chooses. */
+  readonly bindings: Readonly<Record<string, readonly { readonly HostPort?: string }[] | null>>
   /** With `restart: always`, an engine that starts also starts a stopped container. */
   readonly startsWithEngine: boolean
   /** as the Compose file had it */
@@ -66,7 +68,10 @@ interface Inspected {
     readonly Healthcheck?: { readonly Test?: readonly string[]; readonly Retries?: number } | null
   }
   readonly NetworkSettings?: { readonly Networks?: object | null } | null
-  readonly HostConfig: { readonly RestartPolicy?: { readonly Name?: string } }
+  readonly HostConfig: {
+    readonly RestartPolicy?: { readonly Name?: string }
+    readonly PortBindings?: ComposeContainer['bindings'] | null
+  }
   readonly Mounts: ComposeContainer['mounts'] | null
 }
 
@@ -151,6 +156,7 @@ async function containersOf(
         endedMs: parseTime(one.State.FinishedAt) || 0,
         failingCheck: failingCheck(one),
         networks: Object.keys(one.NetworkSettings?.Networks ?? {}),
+        bindings: one.HostConfig.PortBindings ?? {},
         startsWithEngine: one.HostConfig.RestartPolicy?.Name === 'always',
         image: one.Config.Image,
         imageId: one.Image,

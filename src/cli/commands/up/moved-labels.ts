@@ -35,6 +35,7 @@ export interface Move {
 const EXPOSE = SERVICE.expose.label
 const FORMER_NODE = SERVICE.formerNode.label
 const FORMER_HOSTNAMES = SERVICE.formerHostnames.label
+const KEPT = [FORMER_NODE, FORMER_HOSTNAMES, SERVICE.publishOn.label]
 const NAMED_TIES = 3
 
 export function exposedBy(stack: string, { services }: ComposeModel): Exposed {
@@ -49,7 +50,7 @@ export function withDeployedLabels(
   return withSpecs(desired, (spec) => {
     const { Labels = {} } = current.find(({ Name }) => Name === spec.Name) ?? {}
     const stays = (label: string): boolean =>
-      label === FORMER_NODE || label === FORMER_HOSTNAMES || (label === EXPOSE && exposeText(spec, exposed) !== '')
+      KEPT.includes(label) || (label === EXPOSE && exposeText(spec, exposed) !== '')
     const kept = Object.entries(Labels).filter(([label]) => stays(label))
     return kept.length > 0 ? { ...spec, Labels: { ...Object.fromEntries(kept), ...spec.Labels } } : spec
   })

@@ -92,7 +92,7 @@ function keptWarnings(pin: NodePin, given: string | undefined, nodes: readonly N
   return [`the project is kept on ${printable(hostnameOf(node))}, which was called ${printable(given)}${move}`]
 }
 
-function downLast(nodes: readonly NodeJson[]): readonly NodeJson[] {
+export function downLast(nodes: readonly NodeJson[]): readonly NodeJson[] {
   return nodes.toSorted((a, b) => Number(a.Status?.State === 'down') - Number(b.Status?.State === 'down'))
 }
 

@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../../api/spec.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/stacks/project-files.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
+import { readMovedIn } from '../../docker/moved-in.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
@@ -34,6 +35,7 @@ import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
 import { movedWarnings, withMovedLabels } from './moved-labels.ts'
 import { hostnames, socketWarnings } from './one-node.ts'
+import { planPorts } from './plan-ports.ts'
 import { type PlannedProject, planProject } from './plan-project.ts'
 import { portWarnings } from './port-warnings.ts'
 import { buildMode } from './project-builds.ts'
@@ -84,9 +86,10 @@ async function conclude(
   const tasks = await client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) })
   const routes = await client.json<readonly RouteJson[]>('GET', '/swarmd/routes')
   const dead = planned.flags.on('detach') ? [] : services.flatMap((one) => deadAddressWarnings(one, tasks, routes))
-  for (const text of [...portWarnings(services, nodes), ...dead, ...endedWarnings(services, tasks, again)])
+  const { Ports: taken = [] } = await readMovedIn(client, stack)
+  for (const text of [...portWarnings(services, nodes, taken), ...dead, ...endedWarnings(services, tasks, again)])
     context.stderr.write(`${text}\n`)
-  const lines = (await addressRows(client, services, nodes, routes, planned.info)).map((row) => row.join('\t'))
+  const lines = (await addressRows(client, services, nodes, routes, planned.info, taken)).map((row) => row.join('\t'))
   if (lines.length > 0) context.stdout.write(`\n${alignColumns(lines.join('\n'), LISTING).replace(/ +$/gm, '')}\n`)
   context.stdout.write(goneNamesText(desired, planned))
 }
@@ -125,9 +128,11 @@ async function deploy(
   const data = await planData(site)
   const images = await withKeptImages(context, planned, complete, data)
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
+  const ports = await planPorts(client, planned, prepared.desired)
   context.stdout.write(
     context.pasteable(
       data.text +
+        ports.text +
         images.text +
         renamingsText(prepared.plan) +
         (current.length === 0 ? retirementText(change.stack, installation) : ''),
@@ -155,6 +160,7 @@ async function deploy(
     return prepared
   }
   const sendImages = async (): Promise<void> => {
+    await ports.apply()
     await prepared.sendImages()
     await data.apply()
     for (const left of data.left)

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import type { ComposeFolder, MovedIn } from '../../../api/rbac/moved-in.ts'
+import type { ComposeFolder, ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import { stacksProblem } from '../../../api/rbac/user-json.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
@@ -13,6 +13,7 @@ import { storingStack } from '../../store/stack-record.ts'
 import type { ControlContext } from '../context.ts'
 
 const MAX_PATH_LENGTH = 1_024
+const MAX_NAME_LENGTH = 253
 
 /** @throws {CodedError} INVALID_PARAMETER, INVALID_ARGUMENT, FAILED_PRECONDITION */
 export async function noteMovedIn(context: ControlContext, stack: string, given: MovedIn): Promise<void> {
@@ -20,6 +21,7 @@ export async function noteMovedIn(context: ControlContext, stack: string, given:
   if (problem) throw refusal(problem)
   requireLevel(context.view.cluster(), LEVELS.movedIn, 'a record of what Compose has had')
   checkFolders(given.Folders ?? [])
+  checkPorts(given.Ports ?? [])
   await proposeCurrent(context, (view) => {
     const before = view.byName('stack', stack)?.movedIn ?? {}
     const movedIn = { ...before, ...given }
@@ -27,6 +29,16 @@ export async function noteMovedIn(context: ControlContext, stack: string, given:
     const record = { name: stack, exceptions: scopeOf(view, stack).exceptions, movedIn }
     return storingStack(view, record, context.objectId, context.clock.wallMs())
   })
+}
+
+function checkPorts(ranges: readonly ComposePorts[]): void {
+  checkCount('ranges of ports from Compose in a project', LIMITS.composePorts, ranges.length)
+  for (const { Protocol, First, Last, Service, Hostname, NodeID } of ranges) {
+    if (!['tcp', 'udp', 'sctp'].includes(Protocol) || First < 1 || First > Last || Last > 65_535)
+      throw invalidArgument('a range of ports needs the Protocol tcp, udp or sctp, and 1 <= First <= Last <= 65535')
+    if (!Hostname || !NodeID || [Service, Hostname, NodeID].some((text) => text.length > MAX_NAME_LENGTH))
+      throw invalidArgument(`a range of ports needs a Hostname and a NodeID of at most ${MAX_NAME_LENGTH} characters`)
+  }
 }
 
 function checkFolders(folders: readonly ComposeFolder[]): void {

@@ -2,7 +2,7 @@
 // it may publish.
 
 import { isNodeLocal } from '../../../api/networks/node-local-network.ts'
-import { addressesOfPort } from '../../../api/networks/publish-addresses.ts'
+import { addressesOfPort, PUBLISH_ON_LABEL } from '../../../api/networks/publish-addresses.ts'
 import { staticAddresses } from '../../../api/networks/static-addresses.ts'
 import { ownPorts, specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
@@ -130,12 +130,12 @@ function attachmentsOf({ TaskTemplate }: ServiceSpec): readonly NetworkAttachmen
 }
 
 export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Scope): readonly Violation[] {
-  // A published port is opened on the nodes, so it needs an exception. Its mode and addresses are in `detail`, so that changing them is a
-  // new violation: a deployer cannot widen a port that an admin has published only on 127.0.0.1.
+  // A published port is opened on the nodes, so it needs an exception. Its mode, addresses and node are in `detail`, so that changing them is
+  // a new violation: a deployer cannot widen a port that an admin has published only on 127.0.0.1.
   return (EndpointSpec?.Ports ?? []).flatMap((port) =>
     numberViolations(port, scope).map((violation) => ({
       ...violation,
-      detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port)],
+      detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port), Labels?.[PUBLISH_ON_LABEL] ?? ''],
     })),
   )
 }

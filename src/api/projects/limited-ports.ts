@@ -1,0 +1,89 @@
+// A published port is open on every node, unless `up` has taken it over from Compose, or a label names its node. The stack's record has
+// the ports from Compose, and no spec does, so nobody widens one by leaving something out of a deployment.
+
+import { groupBy } from '../../lib/collections/group-by.ts'
+import { someOf } from '../../lib/text/some-of.ts'
+import { labelOfPort } from '../networks/publish-addresses.ts'
+import type { ComposePorts } from '../rbac/moved-in.ts'
+import { EVERY_NODE, SERVICE } from '../settings/services.ts'
+import type { PortConfig, ServiceSpec } from '../spec.ts'
+import { STACK_LABEL } from '../stacks/stack-plan.ts'
+import { isPinnedTo, type MarkedNode, type NodePin, pinKey, publishPin } from './node-pin.ts'
+
+export interface PortNode extends MarkedNode {
+  readonly status: { readonly address: string }
+}
+
+/** Ports of one service that are open on the same nodes. */
+export interface LimitedPorts {
+  readonly ports: readonly PortConfig[]
+  /** never empty */
+  readonly pins: readonly NodePin[]
+}
+
+const NAMED_PORTS = 5
+
+/**
+ * Those of the `ports` that are not open on every node.
+ * @param ports from the spec, or from an endpoint, where every port in ingress mode has a number
+ * @param taken from the record of the service's stack
+ */
+export function limitedPorts(
+  spec: ServiceSpec,
+  ports: readonly PortConfig[],
+  taken: readonly ComposePorts[],
+): readonly LimitedPorts[] {
+  const { Labels = {} } = spec
+  const named = publishPin(Labels)
+  if (named) return ports.length > 0 ? [{ ports, pins: [named] }] : []
+  if (taken.length === 0 || Labels[SERVICE.publishOn.label] === EVERY_NODE) return []
+  const written = new Set(spec.EndpointSpec?.Ports?.map(labelOfPort))
+  const had = (range: ComposePorts, port: PortConfig): boolean => {
+    const { Protocol = 'tcp', PublishedPort = 0, TargetPort = 0 } = port
+    if (range.Service === '') return isIn(range, Protocol, PublishedPort)
+    const isChosen = PublishedPort === 0 || !written.has(labelOfPort(port))
+    return range.Service === spec.Name && isChosen && isIn(range, Protocol, TargetPort)
+  }
+  const limited = ports.flatMap((port) => {
+    const ranges = new Map(taken.filter((range) => had(range, port)).map((range) => [range.NodeID, range]))
+    const pins = [...ranges.values()].map((range) => composePin(Labels[STACK_LABEL] ?? '', range))
+    return pins.length > 0 ? { port, pins } : []
+  })
+  return [...groupBy(limited, ({ pins }) => pins.map(({ nodeId }) => nodeId).join()).values()].map((same) => ({
+    ports: same.map(({ port }) => port),
+    pins: same[0]!.pins,
+  }))
+}
+
+export function isIn({ Protocol, First, Last }: ComposePorts, protocol: string, number: number): boolean {
+  return Protocol === protocol && First <= number && number <= Last
+}
+
+export function composePin(stack: string, { Hostname, NodeID }: ComposePorts): NodePin {
+  return { stack, name: Hostname, nodeId: NodeID }
+}
+
+/**
+ * The nodes that open the ports of this pin. A machine that joins again has a new id. But any machine may bring the same host name, so
+ * the name alone counts only when the node with the pin's id is removed; until then the address must be the same too.
+ */
+export function nodesOfPin<N extends PortNode>(pin: NodePin, nodes: readonly N[]): readonly N[] {
+  const original = nodes.find(({ id }) => id === pin.nodeId)
+  const isHeir = (node: N): boolean =>
+    isPinnedTo(pin, node) &&
+    (original ? node.status.address === original.status.address : node.pinMarks?.[pinKey(pin)] !== 'borrowed')
+  return nodes.filter((node) => node === original || isHeir(node))
+}
+
+/** `port 5432/tcp`, or `ports 53/tcp and 53/udp`. A port without a published number is named by its target. */
+export function portsText(ports: readonly PortConfig[]): string {
+  const names = ports.map(({ PublishedPort, TargetPort, Protocol = 'tcp' }) =>
+    PublishedPort ? `${PublishedPort}/${Protocol}` : `*->${TargetPort}/${Protocol}`,
+  )
+  return `${names.length === 1 ? 'port' : 'ports'} ${someOf(names, NAMED_PORTS)}`
+}
+
+/** The words of the command that opens a service's ports on every node. */
+export function openingWords(service: string): readonly string[] {
+  return ['service', 'update', '--label-add', `${SERVICE.publishOn.label}=${EVERY_NODE}`, service]
+}
