@@ -24,7 +24,13 @@ function moved({ spec = BROKER, Action = 'create', names = NAMES } = {}): Labels
   const plan = { Actions: [{ Kind: 'service', Name: 'mq', Action, Changes: [] }] } as unknown as StackPlan
   const containers = names.map((hostname) => ({ service: 'mq', node: 'n1', hostname, endedMs: -1 }))
   return labelsOf(
-    withMovedLabels(stackOf(spec), plan, { exposed: new Map(), current: [], installation: { containers }, nodes: [] }),
+    withMovedLabels(stackOf(spec), plan, {
+      exposed: new Map(),
+      current: [],
+      installation: { containers },
+      nodes: [],
+      movedIn: {},
+    }),
   )
 }
 

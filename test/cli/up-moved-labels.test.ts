@@ -1,6 +1,7 @@
 // What `up` does with `expose`, and with a service that relies on its host.
 
 import t from 'tap'
+import type { NodeJson } from '../../src/api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import type { StackPlan } from '../../src/api/stacks/stack-plan.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
@@ -36,7 +37,8 @@ const stackOf = (...specs: readonly ServiceSpec[]) =>
 function moved(given: ServiceSpec, { Action = 'create', others = [] as ServiceSpec[] } = {}) {
   const plan = { Actions: [{ Kind: 'service', Name: 'app', Action, Changes: [] }] } as unknown as StackPlan
   const installation = { containers: [{ service: 'app', node: 'old', hostname: '', endedMs: 0 }] }
-  const move = { exposed: new Map([['app', ['80']]]), current: [], installation, nodes: ['old', 'new'] }
+  const nodes = [{ ID: 'old' }, { ID: 'new' }] as NodeJson[]
+  const move = { exposed: new Map([['app', ['80']]]), current: [], installation, nodes, movedIn: {} }
   const desired = withMovedLabels(stackOf({ Name: 'app', ...given }, ...others), plan, move)
   return { labels: desired.services[0]?.Spec.Labels, said: movedWarnings(desired, plan, move).join('\n') }
 }

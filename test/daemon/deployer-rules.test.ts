@@ -404,6 +404,15 @@ t.test("an admin's port, route, log driver and NFS volume stay while the deploye
   await refused(t, api, 'remote-volume', () => api.update(api.ci, spec('app:2', undefined, ':/')))
 })
 
+t.test('a deployer keeps the node of a port, and changes it only with an exception for that port', async (t) => {
+  const api = await deployerApi(t)
+  const on = (node: string) => ({ ...port({ PublishedPort: 5432 }), labels: { 'io.swarmctl.publish-on': node } })
+  await api.make('service', shop('db', on('n1')))
+  await accepted(t, api.update(api.ci, shop('db', { ...on('n1'), container: { Image: 'app:2' } })))
+  await refused(t, api, 'port', () => api.update(api.ci, shop('db', on('every-node'))))
+  await refused(t, api, 'port', () => api.update(api.ci, shop('db', port({ PublishedPort: 5432 }))))
+})
+
 t.test('case 45: a port that an admin has published on one address stays there', async (t) => {
   const api = await deployerApi(t)
   const open = port({ PublishedPort: 5432 })

@@ -75,7 +75,7 @@ export function nodesOfPin<N extends PortNode>(pin: NodePin, nodes: readonly N[]
   return nodes.filter((node) => node === original || isHeir(node))
 }
 
-/** `port 5432/tcp`, or `ports 53/tcp and 53/udp`. A port without a published number is named by its target. */
+/** `port 5432/tcp`, or `ports 53/tcp, 53/udp`. A port without a published number is named by its target. */
 export function portsText(ports: readonly PortConfig[]): string {
   const names = ports.map(({ PublishedPort, TargetPort, Protocol = 'tcp' }) =>
     PublishedPort ? `${PublishedPort}/${Protocol}` : `*->${TargetPort}/${Protocol}`,

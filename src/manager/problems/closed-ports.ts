@@ -38,12 +38,13 @@ export function closedPortProblem(view: StoreView, service: Service): ProblemJso
   const { ports, host, state } = worst
   // A drained node still passes connections on.
   const answers = state === 'drained' && ports.every(({ PublishMode }) => PublishMode !== 'host')
+  const remedy = state === 'idle' ? `Move a task to ${host}` : `Bring ${host} back`
   const problem = ofService(view, service, {
     Kind: 'port-closed',
     Severity: answers ? 'warning' : 'critical',
     Summary: `${Name} keeps its ${portsText(ports)} on ${host}, which ${STATES[state]}`,
-    Cause: `${Name} runs on another node, where that is closed${spec.Labels?.[SERVICE.publishOn.label] ? '' : ', as it was under Compose'}`,
-    Advice: `Check the firewalls of the other nodes, then open its ports on all of them, or on one with its host name in place of ${EVERY_NODE}.`,
+    Cause: `${Name} runs on another node, where ${ports.length === 1 ? 'that port is' : 'these ports are'} closed${spec.Labels?.[SERVICE.publishOn.label] ? '' : ', as under Compose'}`,
+    Advice: `${remedy}, or check the other nodes' firewalls and open the ports there; a host name in place of ${EVERY_NODE} chooses one node.`,
     Command: command(...openingWords(Name)),
     Since: '',
   })

@@ -244,3 +244,49 @@ t.test('another checkout names the folder of Compose, and the advice brings its 
   t.equal(await user.type(`cd clone; swarmctl up -q >/dev/null; swarmctl ${inDb('cat /data/*')}`), 'today')
   t.notOk(await isHinted())
 })
+
+t.test(
+  'ports stay on the node of Compose through down and a deployer, until the label opens them',
+  OPTIONS,
+  async (t) => {
+    const user = installation(t, 'ports', n2)
+    const server = `${BOX}, init: true, command: httpd -f -h /etc`
+    const write = (ports: string): void =>
+      user.write({
+        'compose.yaml': `services: {db: {${server}, ports: [${ports}]}, host: {${server}, ports: [{target: 80, published: 5434, mode: host}]}}`,
+      })
+    const openOn = async (port: number): Promise<string> => {
+      const answers = [n1, n2].map(async ({ name, address }) =>
+        (await lab.client(['curl', '-sf', '-m2', `http://${address}:${port}/passwd`])).code === 0 ? [name] : [],
+      )
+      return (await Promise.all(answers)).flat().join()
+    }
+    const untilOpen = (...wanted: readonly string[]): Promise<unknown> =>
+      cluster.waitFor(
+        `5432, 5433 and 5434 are open on ${wanted.join(' ')}`,
+        async () => (await Promise.all([5432, 5433, 5434].map(openOn))).join(' ') === wanted.join(' '),
+        WAIT_MS,
+      )
+    write('"5432:80"')
+    await user.type('docker compose up -d; docker compose stop')
+    write('"5432:80", "5433:80"')
+    const plan = await user.type('swarmctl up')
+    t.match(plan, /ports_db +\S+:5432 +only on n2\nports_db +\S+:5433 +and on every other node/)
+    await untilOpen('n2', 'n1,n2', 'n2')
+
+    await n1.restartSwarmd({
+      args: ['--tlsverify', '--host=tcp://0.0.0.0:2376'],
+      env: { DOCKER_CERT_PATH: '/nonexistent' },
+    })
+    await cluster.waitFor('n1 leads', async () => (await user.attempt('swarmctl status')).code === 0, WAIT_MS)
+    await user.type(`swarmctl user create --role deployer --stack ports ci; swarmctl stack allow ports --port 5432-5434
+    swarmctl context export ci; docker context import ci ci.dockercontext; swarmctl down; docker compose down`)
+    const deployerUp = (): Promise<string> => user.type(`'${process.execPath}' '${user.program}' --context ci up`)
+    t.match(await deployerUp(), 'ports_db opens its port 5432/tcp only on n2')
+    await untilOpen('n2', 'n1,n2', 'n2')
+
+    await user.type(/`(swarmctl .*service update .* ports_db)`/.exec(plan)?.[1] ?? 'false')
+    await deployerUp()
+    t.ok(await untilOpen('n1,n2', 'n1,n2', 'n2'))
+  },
+)

@@ -5,6 +5,8 @@ import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { exposedKeys } from '../../../api/networks/exposed-keys.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
 import { mayKeepHostname } from '../../../api/projects/may-keep-hostname.ts'
+import type { MovedIn } from '../../../api/rbac/moved-in.ts'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import { formerNodeName, networkOwnerName } from '../../../api/services/service-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -19,6 +21,7 @@ import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { hasChanges } from '../stack/plan-text.ts'
 import { hostTies } from './host-ties.ts'
 import type { ComposeContainer } from './installation.ts'
+import { hostPortNode } from './taken-ports.ts'
 
 /** The entries of `expose`, for every service of the project, by its name in the cluster. */
 export type Exposed = ReadonlyMap<string, readonly string[]>
@@ -29,7 +32,8 @@ export interface Move {
   readonly installation: {
     readonly containers: readonly Pick<ComposeContainer, 'service' | 'node' | 'hostname' | 'endedMs'>[]
   }
-  readonly nodes: readonly unknown[]
+  readonly nodes: readonly NodeJson[]
+  readonly movedIn: MovedIn
 }
 
 const EXPOSE = SERVICE.expose.label
@@ -117,8 +121,10 @@ function pinAdvice(spec: ServiceSpec, all: readonly ServiceSpec[], move: Move): 
   ]
 }
 
-function composeNode({ Name }: ServiceSpec, { installation }: Move): string {
-  return installation.containers.find(({ service, node }) => service === Name && node !== '')?.node ?? ''
+/** Without Compose's containers, a host-mode port still tells the node. */
+function composeNode(spec: ServiceSpec, { installation, movedIn, nodes }: Move): string {
+  const container = installation.containers.find(({ service, node }) => service === spec.Name && node !== '')
+  return container?.node ?? hostPortNode(spec, movedIn.Ports ?? [], nodes) ?? ''
 }
 
 function composeHostnames(spec: ServiceSpec, { installation }: Move): string {

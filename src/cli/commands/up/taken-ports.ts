@@ -4,7 +4,7 @@ import { LEVELS } from '../../../api/feature-levels.ts'
 import { labelOfPort } from '../../../api/networks/publish-addresses.ts'
 import { isIn, limitedPorts, nodesOfPin, openingWords, portsText } from '../../../api/projects/limited-ports.ts'
 import type { NodePin } from '../../../api/projects/node-pin.ts'
-import type { ComposePorts } from '../../../api/rbac/moved-in.ts'
+import type { ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
@@ -21,7 +21,7 @@ export interface PortFacts {
   readonly current: readonly ServiceSpec[]
   readonly nodes: readonly NodeJson[]
   readonly info: InfoJson
-  readonly movedIn: { readonly Ports?: readonly ComposePorts[] }
+  readonly movedIn: MovedIn
   readonly installation: {
     readonly containers: readonly Pick<ComposeContainer, 'service' | 'node' | 'bindings'>[]
     readonly isComplete: boolean
@@ -105,6 +105,18 @@ export function openNodes(
   )
 }
 
+/** The host name of the node on which a task must run for its host-mode ports to be open. */
+export function hostPortNode(
+  spec: ServiceSpec,
+  taken: readonly ComposePorts[],
+  nodes: readonly NodeJson[],
+): string | undefined {
+  const onHost = (spec.EndpointSpec?.Ports ?? []).filter(({ PublishMode }) => PublishMode === 'host')
+  const pins = limitedPorts(spec, onHost, taken).flatMap(({ pins }) => pins)
+  return hostnames(pins.flatMap((pin) => pinned(pin, nodes)))[0]
+}
+
+/** Of a machine that has joined again, only the new node. */
 function pinned(pin: NodePin, nodes: readonly NodeJson[]): readonly NodeJson[] {
   const marked = downLast(nodes).map((json) => {
     const { ID: id, Description: description = {}, PinMarks: pinMarks, Status } = json
