@@ -250,7 +250,7 @@ t.test(
   OPTIONS,
   async (t) => {
     const user = installation(t, 'ports', n2)
-    const server = `${BOX}, init: true, command: httpd -f -h /etc`
+    const server = `image: "${await registry.publish(laptop, 'server:1', '1')}", ${FAST}, init: true, command: httpd -f -h /etc`
     const write = (ports: string): void =>
       user.write({
         'compose.yaml': `services: {db: {${server}, ports: [${ports}]}, host: {${server}, ports: [{target: 80, published: 5434, mode: host}]}}`,
