@@ -67,7 +67,7 @@ function portRows(
       `${address.includes(':') ? `[${address}]` : address}:${number ?? '*'}${Protocol === 'tcp' ? '' : `/${Protocol}`}`
     const only = addressesOfOpenPort(Spec, port)
     const own = limited.get(port)?.map(placeOf)
-    const nowhere = [[at('*'), 'closed; see `swarmctl status`']]
+    const nowhere = [[at('*'), 'open on no node']]
     if (port.PublishMode === 'host') {
       const bound = ({ ports }: Place): number | undefined =>
         port.PublishedPort ??
