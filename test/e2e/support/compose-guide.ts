@@ -30,7 +30,7 @@ export interface Layout {
   readonly formCluster: () => Promise<unknown>
 }
 
-/** Moves in, edits a file and goes back, first to the data of the day of the move and then to today's. The soak types the other sections too. */
+/** Moves in, edits a file and goes back with today's data. The soak types the other sections too. */
 export async function followComposeGuide(t: Test, { server, manager, formCluster }: Layout): Promise<void> {
   const user = new ComposeInstallation(t, 'shop', server, manager)
   t.teardown(async () => {
@@ -64,7 +64,7 @@ export async function followComposeGuide(t: Test, { server, manager, formCluster
   await user.type(`docker ${PSQL} -c "insert into notes values ('compose')" </dev/null`)
   await formCluster()
 
-  t.match(await typeAll(commandsAfter('## Read the plan')), [/^\.\/pgdata +data /m])
+  t.match(await typeAll(commandsAfter('## Read the plan')), [/^\.\/pgdata +data .* stays in the folder/m])
   await typeAll(commandsAfter('## Move in'))
   t.equal(await rows('swarmctl'), 'first compose', 'the rows have moved in')
   t.equal(await site(), 'open')
@@ -77,13 +77,9 @@ export async function followComposeGuide(t: Test, { server, manager, formCluster
 
   const [, down = '', start = ''] = /To go back, run `(.+?)` and `(.+?)`/.exec(page) ?? []
   await typeAll([down, start])
-  t.equal(await rows('docker'), 'first compose', 'Compose has the data of the day of the move')
-  t.equal(await site(), 'closed')
-
-  await user.type('docker compose stop')
-  if (IS_SOAK) t.match((await typeAll(commandsAfter('## Stop it'))).at(-1), /^shop_dir-pgdata +n\d +unused/m)
-  await typeAll([...commandsAfter("To go back to Compose with today's data"), start])
   t.equal(await rows('docker'), 'first compose cluster', 'every row has come home')
+  t.equal(await site(), 'closed')
+  if (IS_SOAK) await typeAll([...commandsAfter('## Move in'), ...commandsAfter('## Stop it')])
 }
 
 function blockAfter(text: string): string {
