@@ -68,6 +68,9 @@ export const LIMITS = {
   composeFolders: 500,
   /** The ranges of ports that Compose had published for one project. */
   composePorts: 1_000,
+  /** What the guard against Compose remembers of one project: its networks, and its mounts on all nodes. */
+  guardedNetworks: 100,
+  guardedMounts: 2_000,
   /** The unpacked size of an image from `--build`, per platform. */
   builtImageBytes: 20 * 1024 * MIB,
   /** Layers per image. The Docker Engine accepts no more. */

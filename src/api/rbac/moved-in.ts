@@ -1,11 +1,21 @@
 // What the cluster remembers of a project that Docker Compose has run on its nodes. It lies in the stack's record, so it outlives `down`.
 
-import { always, type Decoder, flag, list, object, text, uint32 } from '../validation/decode.ts'
+import { always, type Decoder, flag, list, object, text, texts, uint32 } from '../validation/decode.ts'
 
 /** Also the body and the answer of `/swarmd/stacks/{id}/moved-in`. A request replaces the fields that it has. */
 export interface MovedIn {
   readonly Folders?: readonly ComposeFolder[]
   readonly Ports?: readonly ComposePorts[]
+  readonly Guards?: readonly ComposeGuard[]
+}
+
+/** A node on which Compose has had the project. Each `up` sets the guard against Compose there, also a deployer's. */
+export interface ComposeGuard {
+  readonly NodeID: string
+  /** the networks that Compose would create */
+  readonly Networks: readonly string[]
+  /** where Compose had data: the names of volumes, and the sources of bind mounts */
+  readonly Mounts: readonly string[]
 }
 
 /** A path of the project that counts as data, and that Compose's containers had mounted on a node. */
@@ -62,9 +72,16 @@ const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
   IsInVolume: always(flag, false),
 })
 
+const guardDecoder: Decoder<ComposeGuard> = object<ComposeGuard>({
+  NodeID: always(text, ''),
+  Networks: always(texts, []),
+  Mounts: always(texts, []),
+})
+
 export const movedInDecoder: Decoder<MovedIn> = object<MovedIn>({
   Folders: field(folderDecoder),
   Ports: field(portsDecoder),
+  Guards: field(guardDecoder),
 })
 
 /** An empty list clears the stored one, so it must not count as absent. */

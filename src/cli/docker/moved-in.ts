@@ -13,6 +13,10 @@ export async function noteMovedIn(client: ApiClient, stack: string, fields: Move
   await client.text('POST', pathOf(stack), { body: fields })
 }
 
+export function guardPath(stack: string): string {
+  return `/swarmd/stacks/${encodeURIComponent(stack)}/guard`
+}
+
 function pathOf(stack: string): string {
   return `/swarmd/stacks/${encodeURIComponent(stack)}/moved-in`
 }

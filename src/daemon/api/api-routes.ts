@@ -11,6 +11,7 @@ import { networkRoutes } from './cluster/networks/network-routes.ts'
 import { auditRoutes } from './cluster/rbac/audit-routes.ts'
 import { accessRoutes, exceptionRoutes, userRoutes } from './cluster/rbac/rbac-routes.ts'
 import { forwardRoutes } from './cluster/services/forward-routes.ts'
+import { guardRoutes } from './cluster/services/guard-routes.ts'
 import { httpRoutes } from './cluster/services/http-routes.ts'
 import { jobRoutes } from './cluster/services/job-routes.ts'
 import { movedInRoutes } from './cluster/services/moved-in-routes.ts'
@@ -64,6 +65,7 @@ export function apiRoutes(
     ...releaseRoutes(server),
     ...exceptionRoutes(server),
     ...movedInRoutes(server),
+    ...guardRoutes(server),
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),

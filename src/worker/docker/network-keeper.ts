@@ -1,5 +1,6 @@
 // Recreates networks that the engine's own `network prune` has removed: `docker_gwbridge`, and those of stopped containers (see
-// stranded.ts). Only a running container protects a network from a prune.
+// stranded.ts). Only a running container protects a network from a prune. Also passes a name that has become free to the guard against
+// Compose.
 
 import type Docker from 'dockerode'
 import type { Network, Task } from '../../api/objects.ts'
@@ -9,10 +10,12 @@ import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { ENGINE_GATEWAY_BRIDGE } from '../../overlay/records/data-plane-config.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
+import { nameStandIns } from './compose-guard.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import { isEngineError } from './docker-over.ts'
 import { type EngineClient, type EventFilters, lines } from './engine-client.ts'
 import type { NetworkLeases } from './network-leases.ts'
+import { type Endpoint, type InspectedContainer, reconnect } from './reconnect.ts'
 import { belongsTo, type EngineNetworks, hasStoppedRestarting, lostNetworks, networkNeedsFor } from './stranded.ts'
 
 export interface NetworkKeeperOptions {
@@ -26,27 +29,12 @@ export interface NetworkKeeperOptions {
   readonly log: Log
 }
 
-interface Endpoint {
-  readonly NetworkID?: string
-  readonly IPAMConfig?: unknown
-  readonly Links?: unknown
-  readonly Aliases?: unknown
-  readonly DriverOpts?: unknown
-  readonly GwPriority?: number
-}
-
 /** The fields that are read from GET /containers/json. */
 interface ListedContainer {
   readonly Id: string
   readonly Names: readonly string[] | null
   readonly Labels: Readonly<Record<string, string>> | null
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, Endpoint>> | null } | null
-}
-
-interface InspectedContainer extends Pick<ListedContainer, 'Id' | 'NetworkSettings'> {
-  readonly State: { readonly Running: boolean; readonly Error: string }
-  readonly Config: { readonly MacAddress?: string }
-  readonly HostConfig: { readonly NetworkMode: string; readonly RestartPolicy: { readonly Name: string } }
 }
 
 const POLL_MS = 60_000
@@ -120,6 +108,7 @@ export class NetworkKeeper {
       }
       // Create `docker_gwbridge` first, so that no other network takes its subnet.
       await this.#bridge.ensure(signal).catch(failed)
+      if (only === undefined) await nameStandIns(this.#options.engine.docker(signal)).catch(failed)
       const isDone = await this.#restoreContainers(only, failed, signal).catch(failed)
       for (const reason of problems) {
         if (!signal.aborted && !this.#told.has(reason))
@@ -175,7 +164,7 @@ export class NetworkKeeper {
         const needs = networkNeedsFor(name, attachments, agent.attachedNetworks())
         const [part] = needs ? (await leases.lease(holder, needs)).networks : []
         if (!part) continue
-        await this.#reconnect(container, name, part.name)
+        await reconnect(engine.docker(), container, name, part.name)
         log.info(
           { containerId: id, network: name },
           'connected a container again to a network that the engine had removed',
@@ -189,22 +178,6 @@ export class NetworkKeeper {
       leases.release(holder)
     }
     return true
-  }
-
-  /**
-   * Connects the container to the recreated network. The engine's `connect` replaces the container's settings for the lost network in one
-   * step, so the container never loses its address.
-   */
-  async #reconnect(container: InspectedContainer, lostName: string, partName: string): Promise<void> {
-    const { Id: Container, NetworkSettings, HostConfig, Config } = container
-    const { NetworkID, IPAMConfig, Links, Aliases, DriverOpts, GwPriority } =
-      NetworkSettings?.Networks?.[lostName] ?? {}
-    if (!NetworkID && partName === lostName) return
-    const MacAddress = lostName === HostConfig.NetworkMode ? Config.MacAddress : undefined
-    const EndpointConfig = { IPAMConfig, Links, Aliases, DriverOpts, GwPriority, MacAddress } as Docker.EndpointSettings
-    const network = (name: string) => this.#options.engine.docker().getNetwork(encodeURIComponent(name))
-    await network(partName).connect({ Container, EndpointConfig })
-    if (partName !== lostName) await network(lostName).disconnect({ Container, Force: true })
   }
 }
 

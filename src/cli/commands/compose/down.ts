@@ -5,6 +5,7 @@ import { scopedName } from '../../compose/names.ts'
 import type { Flags } from '../../line/flags.ts'
 import { removeProject } from '../stack/remove.ts'
 import { removeAndWait, removeLeftObjects } from '../stack/remove-part.ts'
+import { liftingGuard } from '../up/lift-guard.ts'
 import { doomedVolumes } from './doomed-volumes.ts'
 import { helperServices } from './helper-services.ts'
 import { wantsOrphansRemoved } from './remove-orphans.ts'
@@ -25,16 +26,22 @@ export async function down(context: Context, flags: Flags, names: readonly strin
   const own = [...selection.keys, ...(hasOrphans ? orphanKeys(selection) : [])].map((key) => scopedName(stack, key))
   const helpers = own.flatMap((name) => helperServices(name, all))
   const services = all.filter((one) => own.includes(one.Spec.Name ?? '') || helpers.includes(one))
-  if (names.length > 0 && services.length === 0) context.stderr.write(`Nothing found of ${names.join(', ')}\n`)
-  else if (names.length > 0) await removeAndWait(context, stack, services, seconds)
-  else if (!project || hasOrphans || services.length === all.length) await removeProject(context, stack, seconds)
-  else {
-    await removeAndWait(context, stack, services, seconds)
-    await removeLeftObjects(context, stack, services)
-    const left = orphanKeys(selection).map((key) => scopedName(stack, key))
-    context.stderr.write(`Leaving ${left.join(', ')}, which the files do not have: --remove-orphans removes them too\n`)
+  const remove = async (): Promise<void> => {
+    if (names.length > 0 && services.length === 0) context.stderr.write(`Nothing found of ${names.join(', ')}\n`)
+    else if (names.length > 0) await removeAndWait(context, stack, services, seconds)
+    else if (!project || hasOrphans || services.length === all.length) await removeProject(context, stack, seconds)
+    else {
+      await removeAndWait(context, stack, services, seconds)
+      await removeLeftObjects(context, stack, services)
+      const left = orphanKeys(selection).map((key) => scopedName(stack, key))
+      context.stderr.write(
+        `Leaving ${left.join(', ')}, which the files do not have: --remove-orphans removes them too\n`,
+      )
+    }
+    // The removal waits for no node that is down. After Ctrl-C, it has named the rest itself.
+    if (!context.interrupted().aborted) await warnOfUnconfirmed(context, stack, services)
+    if (isDoomed) await removeVolumes(context, isDoomed)
   }
-  // The removal waits for no node that is down. After Ctrl-C, it has named the rest itself.
-  if (!context.interrupted().aborted) await warnOfUnconfirmed(context, stack, services)
-  if (isDoomed) await removeVolumes(context, isDoomed)
+  const isForced = flags.on('lift-guard')
+  await (names.length > 0 && !isForced ? remove() : liftingGuard(context, stack, isForced, remove))
 }

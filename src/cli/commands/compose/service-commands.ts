@@ -4,7 +4,7 @@ import type { Command } from '../../command.ts'
 import { type Flag, intType, listType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { firstStartFlag } from '../up/first-start-flag.ts'
-import { dataFlags } from '../up/project-flags.ts'
+import { dataFlags, liftGuardFlag } from '../up/project-flags.ts'
 import { accepted, buildFlag, composeCommand, each, noDepsFlag, pullFlag, SERVICES, switchFlag } from './flags.ts'
 
 export const AS_ONE_OFF = `run the service whose end you wait for with \`${PROGRAM} compose run\``
@@ -26,6 +26,7 @@ export const serviceCommands: readonly Command[] = [
     examples: '  swarmctl compose down\n  swarmctl compose down -v    # the data of mounted folders stays',
     flags: [
       switchFlag('volumes', 'Delete the named and anonymous volumes too', 'v'),
+      liftGuardFlag,
       orphansFlag,
       timeoutFlag,
       ...accepted('volume'),

@@ -6,8 +6,10 @@ import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stacks/stack-p
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
+import { readMovedIn } from '../../docker/moved-in.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { StackReleases } from './release/stack-releases.ts'
@@ -81,6 +83,8 @@ async function removeStack(
     context.stderr.write(`Nothing found in stack: ${stack}\n`)
     return true
   }
+  if (manner !== 'in order' && (await readMovedIn(client, stack)).Guards?.length)
+    context.stderr.write(`The guard against Docker Compose stays. To lift it, run \`${PROGRAM} down -p ${stack}\`\n`)
   const areServicesGone = await (manner === 'in order'
     ? removeInOrder(context, stack, services, seconds)
     : removeServices(context, client, services))

@@ -8,7 +8,8 @@ import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-f
 import { removeProject } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
 import { firstStartFlag } from './first-start-flag.ts'
-import { dataFlags, projectFlags } from './project-flags.ts'
+import { liftingGuard, liftOwnGuard } from './lift-guard.ts'
+import { dataFlags, liftGuardFlag, projectFlags } from './project-flags.ts'
 import { up } from './up.ts'
 
 export const upCommand: Command = {
@@ -52,10 +53,12 @@ export const downCommand: Command = {
   summary: 'Remove a Compose project from the cluster, and keep its data',
   examples: `  swarmctl down
   swarmctl down -p shop    # from any folder`,
-  flags: projectFlags,
+  flags: [...projectFlags, liftGuardFlag].sort((a, b) => compareText(a.name, b.name)),
   operands: { min: 0, max: 0 },
   run: async (context, flags) => {
     context.outliveSession()
-    await removeProject(context, await projectName(context, flags))
+    const [stack, isForced] = [await projectName(context, flags), flags.on('lift-guard')]
+    if (isForced && (await liftOwnGuard(context, stack))) return
+    await liftingGuard(context, stack, isForced, () => removeProject(context, stack))
   },
 }

@@ -219,28 +219,3 @@ export function secondRunText(
   const kill = printable(shellText(['docker', 'kill', ...twins.map(({ name }) => name)]))
   return `Docker Compose still runs services of this project on ${someOf(places, NAMED_NODES)}, beside the cluster. In a clean stop, one database could overwrite the files of the other. So first run \`${kill}\` there, and then stop the rest of Compose`
 }
-
-/** Advice on retiring Compose. Its containers are the fallback, so the user removes them last. */
-export function retirementText(stack: string, { containers }: Installation): string {
-  const places = [...new Set(containers.map(placeText))].sort()
-  if (places.length === 0) return ''
-  return [
-    `Compose's containers stay on ${someOf(places, NAMED_NODES)} as a fallback, and must not run at the same time as the cluster's tasks.`,
-    `When you move the project, disable the systemd units and cron jobs that start them: systemctl disable UNIT (without --now, because stopping a unit may remove them)`,
-    `When you no longer need the fallback, run there: docker compose -p ${stack} down (never with -v, which deletes data)`,
-    '\n',
-  ].join('\n')
-}
-
-/** Keeps Compose's containers from starting at a reboot, when they would write to the same volumes as the tasks. */
-export async function keepStopped(context: Context, { containers }: Installation): Promise<void> {
-  const client = await context.client()
-  for (const { id, name, node, startsWithEngine } of containers) {
-    if (!startsWithEngine || node === '') continue
-    const body = { RestartPolicy: { Name: 'unless-stopped' } }
-    await client.text('POST', `/containers/${id}/update`, { headers: CLUSTER_VIEW, body })
-    context.stdout.write(
-      `Setting ${printable(name)} on ${printable(node)} to unless-stopped, so that no reboot starts it\n`,
-    )
-  }
-}

@@ -5,6 +5,7 @@ import type { ComposeModel } from '../../compose/model.ts'
 import { withSharing } from '../../compose/sharing.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { ComposeMount } from './compose-folders.ts'
+import { type ComposeNetworks, composeNetworks } from './compose-networks.ts'
 import { withDisabledChecks } from './disabled-checks.ts'
 import type { FoundProject } from './find-project.ts'
 import { type Deployed, type MountedPath, mountedPaths } from './mounted-paths.ts'
@@ -18,6 +19,7 @@ export interface LoadedProject {
   /** without the mounts of files that travel */
   readonly model: ComposeModel
   readonly paths: readonly MountedPath[]
+  readonly composeNetworks: ComposeNetworks
   readonly warnings: readonly string[]
 }
 
@@ -55,5 +57,10 @@ export function loadProject(
   const project = { stack, root: settings.directory, home: settings.environment.HOME }
   const paths = mountedPaths(model, project, deployed, warn)
   warnings.push(...propagationWarnings(paths))
-  return { model: withStayingTasks(withMountedPaths(model, paths)), paths, warnings }
+  return {
+    model: withStayingTasks(withMountedPaths(model, paths)),
+    paths,
+    warnings,
+    composeNetworks: composeNetworks(stack, named),
+  }
 }

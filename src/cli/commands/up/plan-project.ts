@@ -24,6 +24,7 @@ import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { withDeployedHabits } from './compose-habits.ts'
 import { readComposeMounts } from './compose-mounts.ts'
+import type { ComposeNetworks } from './compose-networks.ts'
 import { type ContainerNames, containerNamesIn, withContainerNames } from './container-names.ts'
 import { clusterVolumes, deployedProject, leaving } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
@@ -83,6 +84,7 @@ export interface PlannedProject {
   readonly pulled: PulledImages
   readonly exposed: Exposed
   readonly containerNames: ContainerNames
+  readonly composeNetworks: ComposeNetworks
   /** the services that a dry run has not built */
   readonly skipped: readonly string[]
 }
@@ -257,7 +259,8 @@ export async function planProject(
   if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
   const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, movedIn, exposed }
-  return { ...facts, project, flags, paths: loaded.paths, prepared, pulled, containerNames, skipped: builds.skipped }
+  const { paths, composeNetworks } = loaded
+  return { ...facts, project, flags, paths, prepared, pulled, containerNames, composeNetworks, skipped: builds.skipped }
 }
 
 function selectedKeys(

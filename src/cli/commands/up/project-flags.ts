@@ -25,3 +25,9 @@ export const dataFlags: readonly Flag[] = [
   },
   { name: 'use-volume', type: listType, help: 'Go on with this volume, although its folder or original has changed' },
 ]
+
+export const liftGuardFlag: Flag = {
+  name: 'lift-guard',
+  type: switchType,
+  help: "Let Docker Compose start the project, even without today's data",
+}

@@ -29,7 +29,7 @@ import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
 import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
-import { keepStopped, retirementText } from './installation.ts'
+import { planGuard } from './guard-plan.ts'
 import { historyOf, type ImageFate, imageFate, withSiblingImages } from './kept-images.ts'
 import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
@@ -111,7 +111,7 @@ async function deploy(
   last: LastWarnings,
   finish = (desired: DesiredStack): DesiredStack => desired,
 ): Promise<Prepared> {
-  const { flags, current, nodes, installation, prepared: first } = planned
+  const { flags, current, nodes, prepared: first } = planned
   const client = await context.client()
   const complete = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
   const wanted = complete.services.map(({ Spec }) => Spec)
@@ -126,21 +126,17 @@ async function deploy(
   await requireSubpathEngines(client, change)
   requireNodesForPacks(nodes, complete)
   const data = await planData(site)
+  const guard = await planGuard(context, planned)
   const images = await withKeptImages(context, planned, complete, data)
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
   const ports = await planPorts(client, planned, prepared.desired)
   context.stdout.write(
-    context.pasteable(
-      data.text +
-        ports.text +
-        images.text +
-        renamingsText(prepared.plan) +
-        (current.length === 0 ? retirementText(change.stack, installation) : ''),
-    ),
+    context.pasteable(data.text + ports.text + images.text + renamingsText(prepared.plan) + guard.text),
   )
   const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
   for (const text of [
     ...data.warnings,
+    ...guard.warnings,
     ...(planned.isAdmin ? await sharedFolderWarnings(change, () => allSpecs(client)) : []),
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
@@ -162,10 +158,10 @@ async function deploy(
   const sendImages = async (): Promise<void> => {
     await ports.apply()
     await prepared.sendImages()
+    await guard.apply()
     await data.apply()
     for (const left of data.left)
       last.push(leftDataText(left, change, planned.isAdmin && (await noteLeftData(client, left))))
-    await keepStopped(context, installation)
   }
   await deployPrepared(context, flags, { ...prepared, sendImages }, { ...releaseFlags(flags), last })
   return prepared

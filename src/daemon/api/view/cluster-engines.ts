@@ -48,14 +48,16 @@ export class ClusterEngines {
   }
 
   /**
-   * Sends a request without a body to all these nodes.
+   * Sends a request to all these nodes.
    * @param path includes the API version; a node that lacks this version is asked in its newest version
+   * @param json the body of a POST
    */
   async ask(
     nodes: readonly Node[],
     path: string,
     withinMs = ANSWER_MS,
-    method: 'GET' | 'DELETE' = 'GET',
+    method: 'GET' | 'POST' | 'DELETE' = 'GET',
+    json?: object,
   ): Promise<readonly NodeAnswer[]> {
     return await Promise.all(
       nodes.map(async (node) => {
@@ -63,7 +65,9 @@ export class ClusterEngines {
         const over = new AbortController()
         try {
           const late = sleep(this.#clock, withinMs, over.signal).then(() => ({ status: 0, body: '' }))
-          const asked = engine.versionedUrl(path).then((url) => engine.get(url, method, over.signal))
+          const asked = engine
+            .versionedUrl(path)
+            .then((url) => (json ? engine.post(url, json) : engine.get(url, method, over.signal)))
           const { status, body } = await Promise.race([asked, late])
           return { node, engine, status, body }
         } catch {

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import type { ComposeFolder, ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
+import type { ComposeFolder, ComposeGuard, ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import { stacksProblem } from '../../../api/rbac/user-json.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
@@ -22,6 +22,7 @@ export async function noteMovedIn(context: ControlContext, stack: string, given:
   requireLevel(context.view.cluster(), LEVELS.movedIn, 'a record of what Compose has had')
   checkFolders(given.Folders ?? [])
   checkPorts(given.Ports ?? [])
+  checkGuards(given.Guards ?? [])
   await proposeCurrent(context, (view) => {
     const before = view.byName('stack', stack)?.movedIn ?? {}
     const movedIn = { ...before, ...given }
@@ -39,6 +40,14 @@ function checkPorts(ranges: readonly ComposePorts[]): void {
     if (!Hostname || !NodeID || [Service, Hostname, NodeID].some((text) => text.length > MAX_NAME_LENGTH))
       throw invalidArgument(`a range of ports needs a Hostname and a NodeID of at most ${MAX_NAME_LENGTH} characters`)
   }
+}
+
+function checkGuards(guards: readonly ComposeGuard[]): void {
+  const texts = guards.flatMap(({ NodeID, Mounts }) => [NodeID, ...Mounts])
+  checkCount('nodes and mounts from Compose in a project', LIMITS.guardedMounts, texts.length)
+  for (const { Networks } of guards) checkCount('networks of a project', LIMITS.guardedNetworks, Networks.length)
+  if ([...texts, ...guards.flatMap(({ Networks }) => Networks)].some((text) => !text || text.length > MAX_PATH_LENGTH))
+    throw invalidArgument(`the NodeID, Networks and Mounts of a guard need 1 to ${MAX_PATH_LENGTH} characters each`)
 }
 
 function checkFolders(folders: readonly ComposeFolder[]): void {

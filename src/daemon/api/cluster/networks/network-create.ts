@@ -106,7 +106,7 @@ async function checkOnEngine(
   const local = await localNetwork(server, call, Name)
   // The engine may still have its local network for a removed cluster network of this name. Such a leftover does not count as a conflict.
   const isTaken = local?.Name === Name && networkPartOf(local) === undefined
-  // A project moved from Compose leaves its old network to Compose's stopped containers, which remain as a fallback.
+  // A project moved from Compose leaves the name on the engine to its old network, or to the guard's stand-in for that.
   const isUnused = Object.keys(asObject(local?.Containers)).length === 0
   const movesIn = isOfCompose(local) && (isUnused || mayComposeRun) && Labels?.[STACK_LABEL] !== undefined
   if (isTaken && !movesIn) throw nameTaken(Name)

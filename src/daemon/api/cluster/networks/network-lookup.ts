@@ -1,5 +1,6 @@
 // Looks up networks in the manager's store and in this node's engine. A worker has no store, and the engine may not be running.
 
+import { GUARD_LABEL } from '../../../../api/projects/compose-guard.ts'
 import { COMPOSE_PROJECT_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorCode } from '../../../../lib/errors.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
@@ -40,7 +41,7 @@ export async function localNetwork(server: ServerContext, call: Call, term: stri
   return found && asObject(found)
 }
 
-/** Whether Docker Compose has created this network of the engine. */
+/** Whether Docker Compose has created this network of the engine, or it stands in for such a network. */
 export function isOfCompose(local: JsonObject | undefined): boolean {
-  return asObject(local?.Labels)[COMPOSE_PROJECT_LABEL] !== undefined
+  return [COMPOSE_PROJECT_LABEL, GUARD_LABEL].some((label) => label in asObject(local?.Labels))
 }

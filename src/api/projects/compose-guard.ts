@@ -1,0 +1,49 @@
+// The guard keeps Docker Compose from starting a project that has moved to the cluster. These are the answers of its requests.
+
+/** On a network that stands in for one of Compose; the value is the project's name. */
+export const GUARD_LABEL = 'io.swarmctl.guard'
+
+/** What one engine has of a project. */
+export interface EngineGuard {
+  /** whether Compose has left a container, network or volume of the project, or the guard is set */
+  readonly HasProject: boolean
+  /** whether any part of the guard is there */
+  readonly IsSet: boolean
+  /** the names of Compose's volumes, and the sources of its bind mounts */
+  readonly Mounts: readonly string[]
+  /** those of the given networks that must stay as they are, because they are not the project's alone */
+  readonly Shared: readonly string[]
+}
+
+export interface NodeGuardJson {
+  readonly NodeID: string
+  readonly Node: string
+  /** absent if the node has not answered, or has failed */
+  readonly Guard?: EngineGuard
+  /** why the node has failed; absent if it has not answered */
+  readonly Error?: string
+}
+
+/** The answer of `DELETE /swarmd/stacks/{id}/guard`. */
+export interface LiftedGuardJson {
+  /** the nodes that had the guard or may have it, each with its state before */
+  readonly Nodes: readonly NodeGuardJson[]
+  /** If there is any, the guard has stayed on all nodes. */
+  readonly Departed: readonly DepartedData[]
+}
+
+/** Data that is no longer where Compose had it. `Home` selects Compose's node in a command, and `From` the data's record. */
+export type DepartedData =
+  /** a volume or folder that is on the other node `Node`, or on its way there */
+  | {
+      readonly Kind: 'moved'
+      readonly Name: string
+      readonly Node: string
+      readonly From: string
+      readonly Home: string
+      readonly IsHomeActive: boolean
+    }
+  /** Compose's anonymous volume `Name`, of which the cluster has used a copy */
+  | { readonly Kind: 'copied'; readonly Name: string; readonly From: string; readonly Home: string }
+  /** the project's path `Name`, whose data is in a volume */
+  | { readonly Kind: 'in volume'; readonly Name: string }

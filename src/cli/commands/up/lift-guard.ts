@@ -1,0 +1,115 @@
+// The last step of `down`: lets Docker Compose start the project again, or says why it must not.
+
+import type { DepartedData, EngineGuard, LiftedGuardJson, NodeGuardJson } from '../../../api/projects/compose-guard.ts'
+import type { InfoJson } from '../../../api/responses/docker-json.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
+import type { Context } from '../../command.ts'
+import { guardPath, readMovedIn } from '../../docker/moved-in.ts'
+import { CliError, ignoreCliError } from '../../line/cli-error.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { stackServices } from '../stack/stack-objects.ts'
+
+/**
+ * Runs `remove`, and lifts the guard if that has left no service, also if it has failed at another object.
+ * @param isForced lifts it although data has left its place
+ */
+export async function liftingGuard(
+  context: Context,
+  stack: string,
+  isForced: boolean,
+  remove: () => Promise<void>,
+): Promise<void> {
+  try {
+    await remove()
+  } catch (error) {
+    if (error instanceof CliError) await liftGuard(context, stack, isForced).catch(ignoreCliError)
+    throw error
+  }
+  await liftGuard(context, stack, isForced)
+}
+
+/** For a machine that has left its cluster, or has lost it. @returns false on a manager, which lifts the guard on all nodes */
+export async function liftOwnGuard(context: Context, stack: string): Promise<boolean> {
+  const client = await context.client()
+  if ((await client.json<InfoJson>('GET', '/info')).Swarm?.ControlAvailable) return false
+  const { IsSet } = await client.json<EngineGuard>('DELETE', `/swarmd/node-guards/${encodeURIComponent(stack)}`)
+  context.stdout.write(IsSet ? liftedText('this machine') : `This machine has no guard for the project ${stack}\n`)
+  return true
+}
+
+async function liftGuard(context: Context, stack: string, isForced: boolean): Promise<void> {
+  const client = await context.client()
+  if (!isForced && !(await readMovedIn(client, stack)).Guards?.length) return
+  if (context.interrupted().aborted) {
+    context.stderr.write(`The guard against Docker Compose stays. To lift it, run \`${PROGRAM} down\` again\n`)
+    return
+  }
+  if (!isForced && (await stackServices(client, stack)).length > 0) return
+  const query = { force: isForced ? '1' : undefined }
+  const { Nodes, Departed } = await client.json<LiftedGuardJson>('DELETE', guardPath(stack), { query })
+  if (Departed.length > 0) {
+    context.stderr.write(departedText(stack, Nodes, Departed))
+    return
+  }
+  for (const { Node } of Nodes.filter(({ Guard }) => Guard)) context.stdout.write(liftedText(printable(Node)))
+  const again = `${PROGRAM} down${isForced ? ' --lift-guard' : ''}`
+  const left = Nodes.filter(({ Guard }) => !Guard).map(({ Node, Error: problem = 'the node does not answer' }) =>
+    printable(
+      `The guard against Docker Compose stays on ${Node}: ${problem}. To lift it later, run \`${again}\` again`,
+    ),
+  )
+  if (isForced && left.length > 0) throw new CliError(left.join('\n'))
+  for (const text of left) context.stderr.write(`${text}\n`)
+}
+
+function liftedText(place: string): string {
+  return `Docker Compose can start the project again on ${place}\n`
+}
+
+export function departedText(
+  stack: string,
+  nodes: readonly NodeGuardJson[],
+  departed: readonly DepartedData[],
+): string {
+  const isCopied = departed.some(({ Kind }) => Kind === 'copied')
+  const paths = departed.flatMap((one) => (one.Kind === 'in volume' ? one.Name : []))
+  const drained = departed.flatMap((one) => (one.Kind === 'moved' && !one.IsHomeActive ? one.Home : []))
+  const run = (...words: readonly string[]): string => shellText([PROGRAM, ...words])
+  const steps = [
+    ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),
+    ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home) : [])),
+    ...paths.map((name) => `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`),
+    ...(paths.length > 0 ? [run('up')] : []),
+    // `up` has started the services again, so their copies are complete only after this.
+    ...(isCopied && paths.length === 0 ? [] : [run('down')]),
+    ...departed.flatMap((one) => {
+      if (one.Kind !== 'copied') return []
+      const file = `${one.From.replace(/.*\//, '')}.tar`
+      return [
+        run('volume', 'backup', '-o', file, one.From),
+        run('volume', 'restore', '-i', file, `${one.Home}/${one.Name}`),
+      ]
+    }),
+    ...(isCopied ? [run('down', '--lift-guard')] : []),
+  ]
+  const lines = [
+    `The guard against Docker Compose stays on ${nodes.map(({ Node }) => Node).join(', ')}, because Compose would start ${stack} without today's data:`,
+    ...departed.map((one) => `  ${placeText(one)}`),
+    'To bring the data back and lift the guard, an admin runs:',
+    ...steps.map((step) => `  ${step}`),
+    `To lift it anyway, run: ${run('down', '--lift-guard')}`,
+  ]
+  return lines.map((line) => `${printable(line)}\n`).join('')
+}
+
+function placeText(data: DepartedData): string {
+  switch (data.Kind) {
+    case 'moved':
+      return `${data.Name} has moved from ${data.Home} to ${data.Node}`
+    case 'copied':
+      return `an anonymous volume on ${data.Home} was copied to ${data.From}, which has changed since`
+    case 'in volume':
+      return `${data.Name} is outdated, because its data is in a volume`
+  }
+}

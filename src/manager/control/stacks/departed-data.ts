@@ -1,0 +1,88 @@
+// Finds the data of a project that is no longer where Docker Compose had it, so that Compose would start on outdated data or none. Pure.
+
+import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
+import type { Volume } from '../../../api/objects.ts'
+import type { DepartedData } from '../../../api/projects/compose-guard.ts'
+import type { MovedIn } from '../../../api/rbac/moved-in.ts'
+import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { fileVolume, folderVolume, isAnonymousName } from '../../../api/volumes/project-names.ts'
+import type { StoreView } from '../../store/types.ts'
+import { nodeName, nodeReference, volumeReference } from '../../volumes/records/volume-texts.ts'
+import { isKept } from '../../volumes/records/volume-users.ts'
+
+/** A volume's name or a path, on the node where Compose had it. */
+interface Place {
+  readonly nodeId: string
+  readonly name: string
+}
+
+export interface Departure {
+  readonly data: DepartedData
+  /** for an anonymous volume, its copy. If nothing has changed there, Compose still has the data. */
+  readonly copy?: Volume
+}
+
+export function departedData(view: StoreView, stack: string, movedIn: MovedIn): readonly Departure[] {
+  const { Guards = [], Folders = [] } = movedIn
+  const places = [
+    ...Guards.flatMap(({ NodeID, Mounts }) => Mounts.map((name) => ({ nodeId: NodeID, name }))),
+    ...Folders.map(({ NodeID, Path }) => ({ nodeId: NodeID, name: Path })),
+  ].filter(({ nodeId }) => view.get('node', nodeId))
+  const volumes = view.list('volume').filter((volume) => !isKept(volume))
+  const ofStack = volumes.filter(({ spec }) => spec.Labels[STACK_LABEL] === stack || spec.Name.startsWith(`${stack}_`))
+  const departure = (place: Place): Departure | undefined => {
+    const { nodeId, name } = place
+    if (isAnonymousName(name)) {
+      const copy = ofStack.find(({ source }) => source?.Path === name)
+      const Home = nodeReference(view, nodeId)
+      return copy && { copy, data: { Kind: 'copied', Name: name, From: volumeReference(view, copy), Home } }
+    }
+    // The cluster knows the place of every folder since it has this record. Before, each went into a volume.
+    const folder = Folders.find(({ Path }) => Path === name)
+    const inVolume = folder ? folder.IsInVolume && folder.Name : isFolder(name) && filledPath(stack, name, ofStack)
+    if (inVolume) return { data: { Kind: 'in volume', Name: inVolume } }
+    const namesakes = volumes.filter(({ spec }) => (isFolder(spec.Name) ? pathOfFolder(spec.Name) : spec.Name) === name)
+    const moved = movedRecord(stack, place, namesakes, places)
+    return moved && { data: movedData(view, place, moved) }
+  }
+  const found = places.flatMap((place) => departure(place) ?? [])
+  return [...new Map(found.map((one) => [JSON.stringify(one.data), one])).values()]
+}
+
+/** The project's name for the folder at `path`, if it has a volume. `up` may have run in another checkout than Compose. */
+function filledPath(stack: string, path: string, volumes: readonly Volume[]): string | undefined {
+  const names = [...path.matchAll(/\//g)].map(({ index }) => `.${path.slice(index)}`)
+  const hasVolume = (name: string): boolean =>
+    volumes.some(({ spec }) => [folderVolume, fileVolume].some((named) => spec.Name === `${stack}_${named(name)}`))
+  const filled = volumes.find(({ source }) => source?.Path === path)
+  return names.find(hasVolume) ?? (filled && (filled.spec.Labels[FILLED_FROM_LABEL] ?? path))
+}
+
+/** A record moves with its data. A volume of the same name may also be other data, as on the second node of a global service. */
+function movedRecord(
+  stack: string,
+  { nodeId, name }: Place,
+  namesakes: readonly Volume[],
+  places: readonly Place[],
+): Volume | undefined {
+  const isClaimed = ({ slots }: Volume): boolean =>
+    slots.some((slot) => (slot.stack === undefined ? slot.service.startsWith(`${stack}_`) : slot.stack === stack))
+  const here = namesakes.find((one) => one.nodeId === nodeId)
+  if (here?.move && here.move.toNodeId !== nodeId) return here
+  if (here && isClaimed(here)) return undefined
+  const isAtHome = (one: Volume): boolean => places.some((place) => place.nodeId === one.nodeId && place.name === name)
+  const others = namesakes.filter((one) => !isAtHome(one))
+  return others.find(isClaimed) ?? (here || isFolder(name) ? undefined : others[0])
+}
+
+function movedData(view: StoreView, { nodeId, name }: Place, volume: Volume): DepartedData {
+  return {
+    Kind: 'moved',
+    Name: name,
+    Node: nodeName(view, volume.nodeId === nodeId ? (volume.move?.toNodeId ?? '') : volume.nodeId),
+    From: volumeReference(view, volume),
+    Home: nodeReference(view, nodeId),
+    IsHomeActive: (view.get('node', nodeId)?.spec.Availability ?? 'active') === 'active',
+  }
+}
