@@ -41,6 +41,21 @@ t.test('the guide, as it stands', options(), async (t) => {
   }
 })
 
+t.test('Compose cannot start a project that has moved, until down', options(), async (t) => {
+  await leaveAll(lab)
+  await form('manager')
+  const user = new ComposeInstallation(t, 'guarded', n1, n1)
+  t.teardown(() => user.attempt('set +e; swarmctl down --lift-guard; docker compose down'))
+  user.write({
+    'compose.yaml': 'services: {db: {image: busybox, pull_policy: never, stop_grace_period: 1s}}',
+  })
+  await user.type('docker compose up -d; docker compose kill; swarmctl up -d; docker network prune -f')
+  for (const line of ['docker restart guarded-db-1', 'docker compose run --rm db true'])
+    t.match(await user.attempt(line), { code: 1, stderr: /not found|configuration-only/ }, line)
+  t.match(await user.type('swarmctl down'), /Docker Compose can start the project again on n1/)
+  await user.type('docker start guarded-db-1')
+})
+
 const NETWORKS = ['nets_default', 'nets_back', 'nets-edge']
 const NETS = `services:
   app:
@@ -78,7 +93,7 @@ async function sharesNames(t: Test, server: LabHost, others: readonly LabHost[],
   await user.type('swarmctl up')
   t.match(await user.type('swarmctl up'), /is unchanged/)
   t.equal(await user.type(`swarmctl ${inspect}`), all('overlay'))
-  t.equal(await user.type("swarmctl network ls -f name=nets_back --format '{{.Driver}}' | sort"), 'bridge\noverlay')
+  t.equal(await user.type("swarmctl network ls -f name=nets_back --format '{{.Driver}}' | sort"), 'null\noverlay')
   t.match(await user.attempt('swarmctl network rm nets_back'), { code: 1, stderr: /in use by service/ })
   for (const host of others) {
     const docker = async (...words: string[]) => (await host.docker(words, { to: 'swarmd' })).stdout
