@@ -60,7 +60,7 @@ networks:
 
   t.match(
     await user.type('swarmctl up --dry-run'),
-    /cannot hold for nets_bridge, nets_front, nets_host,? and nets_none on n2/,
+    /cannot hold for nets_bridge, nets_front, nets_host, nets_none on n2/,
   )
   t.equal(await user.type(`${networks}; ${containers}`), before, 'a dry run changes nothing')
   await user.type('swarmctl up; swarmctl compose stop')
@@ -70,7 +70,7 @@ networks:
   await user.type('docker start neighbour; docker network prune -f')
   for (const service of ['db', 'side', 'host', 'bridge', 'none', 'front', 'tool'])
     t.match(await user.attempt(`docker restart nets-${service}-1`), BLOCKED, service)
-  t.match(await user.attempt('docker compose run --rm tool true'), BLOCKED)
+  t.match(await user.attempt('docker compose run --rm db true'), BLOCKED)
   t.equal(await user.type(RUNNING), '0')
 
   t.match(await user.type('swarmctl down; docker rm -f neighbour'), LIFTED)
@@ -90,13 +90,15 @@ t.test("a new container on the host's network is a critical problem", options(),
 })
 
 t.test("a deployer's down lifts the guard, and a deployer's up sets it again", options(), async (t) => {
-  const user = installation(t, 'team', `services: {db: {${BOX}, volumes: [rows:/rows]}}\nvolumes: {rows: }`)
-  await user.type('docker compose up -d; docker compose stop; swarmctl up')
+  // Only an admin may set `pull_policy: never`, so the image names a registry that refuses at once.
+  const user = installation(t, 'team', 'services: {db: {image: "127.0.0.1:1/box", stop_grace_period: 1s}}')
+  const up = 'up -d --resolve-image never'
+  await user.type(`docker tag busybox 127.0.0.1:1/box; docker compose up -d; docker compose stop; swarmctl ${up}`)
   await user.type('swarmctl user create ci --role deployer --stack team')
   t.match(await user.type('swarmctl --as ci down'), LIFTED)
   await user.type('docker compose up -d')
-  t.match(await user.attempt('swarmctl --as ci up'), { code: 1, stderr: /on n2: Docker Compose still runs/ })
-  await user.type('docker compose stop; swarmctl --as ci up')
+  t.match(await user.attempt(`swarmctl --as ci ${up}`), { code: 1, stderr: /on n2: Docker Compose still runs/ })
+  await user.type(`docker compose stop; swarmctl --as ci ${up}`)
   t.match(await user.attempt('docker compose start'), BLOCKED)
   t.match(await user.type('swarmctl --as ci stack rm team'), /guard against Docker Compose stays.* down -p team/)
   t.match(await user.attempt('docker compose up -d'), BLOCKED)
@@ -122,7 +124,7 @@ t.test('after a drain, the guard stays until the commands of down have brought t
   )
   const append = (row: string) => `compose exec -T db sh -c 'echo ${row} | tee -a /named/f /anonymous/f /folder/f'`
   await user.type(`docker compose up -d; docker ${append('old')}; docker compose stop; swarmctl up`)
-  await user.type('swarmctl volume move left_rows n1; swarmctl node update --availability drain n2')
+  await user.type('swarmctl volume move "n2/$PWD/data" n1; swarmctl node update --availability drain n2')
   await waitFor('the task', () => user.type(`swarmctl ${append('new')}`), WAIT_MS)
   const advice = await user.type('swarmctl down')
   t.comment(advice)

@@ -85,7 +85,7 @@ export function departedText(
     ...(isCopied && paths.length === 0 ? [] : [run('down')]),
     ...departed.flatMap((one) => {
       if (one.Kind !== 'copied') return []
-      const file = `${one.From.replace(/.*\//, '')}.tar`
+      const file = `${one.From}.tar`
       return [
         run('volume', 'backup', '-o', file, one.From),
         run('volume', 'restore', '-i', file, `${one.Home}/${one.Name}`),

@@ -8,7 +8,7 @@ import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { fileVolume, folderVolume, isAnonymousName } from '../../../api/volumes/project-names.ts'
 import type { StoreView } from '../../store/types.ts'
-import { nodeName, nodeReference, volumeReference } from '../../volumes/records/volume-texts.ts'
+import { nodeName, nodeReference } from '../../volumes/records/volume-texts.ts'
 import { isKept } from '../../volumes/records/volume-users.ts'
 
 /** A volume's name or a path, on the node where Compose had it. */
@@ -36,7 +36,7 @@ export function departedData(view: StoreView, stack: string, movedIn: MovedIn): 
     if (isAnonymousName(name)) {
       const copy = ofStack.find(({ source }) => source?.Path === name)
       const Home = nodeReference(view, nodeId)
-      return copy && { copy, data: { Kind: 'copied', Name: name, From: volumeReference(view, copy), Home } }
+      return copy && { copy, data: { Kind: 'copied', Name: name, From: lastingReference(view, copy), Home } }
     }
     // The cluster knows the place of every folder since it has this record. Before, each went into a volume.
     const folder = Folders.find(({ Path }) => Path === name)
@@ -46,7 +46,10 @@ export function departedData(view: StoreView, stack: string, movedIn: MovedIn): 
     const moved = movedRecord(stack, place, namesakes, places)
     return moved && { data: movedData(view, place, moved) }
   }
-  const found = places.flatMap((place) => departure(place) ?? [])
+  // A volume cannot move without the folders of its replica, which take it along.
+  const found = places
+    .toSorted((a, b) => Number(isFolder(b.name)) - Number(isFolder(a.name)))
+    .flatMap((place) => departure(place) ?? [])
   return [...new Map(found.map((one) => [JSON.stringify(one.data), one])).values()]
 }
 
@@ -81,8 +84,13 @@ function movedData(view: StoreView, { nodeId, name }: Place, volume: Volume): De
     Kind: 'moved',
     Name: name,
     Node: nodeName(view, volume.nodeId === nodeId ? (volume.move?.toNodeId ?? '') : volume.nodeId),
-    From: volumeReference(view, volume),
+    From: lastingReference(view, volume),
     Home: nodeReference(view, nodeId),
     IsHomeActive: (view.get('node', nodeId)?.spec.Availability ?? 'active') === 'active',
   }
+}
+
+/** Unlike `node/name`, it still selects the volume after an earlier command has moved that along with other data. */
+function lastingReference(view: StoreView, { id, spec }: Volume): string {
+  return view.volumesNamed(spec.Name).length === 1 ? spec.Name : id
 }
