@@ -7,6 +7,7 @@ import { ComposeInstallation, WITHOUT_COMPOSE } from '../../e2e/support/compose-
 import { namedLab } from '../../e2e/support/named-lab.ts'
 import { LAB_NAME } from '../../e2e/support/shared-lab.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
+import { LAST_RELEASE, releasedPrograms } from '../../support/released-build.ts'
 
 const WAIT_MS = 180_000
 const options = () => ({ timeout: 600_000, skip: WITHOUT_COMPOSE })
@@ -122,12 +123,13 @@ t.test('after a drain, the guard stays until the commands of down have brought t
     'left',
     `services: {db: {${BOX}, volumes: [rows:/named, /anonymous, ./data:/folder]}}\nvolumes: {rows: }`,
   )
+  // The hosts share their files, so n2 gets a folder of its own.
+  await user.type('mkdir ../own; cp compose.yaml ../own; mount --bind ../own "$PWD"')
   const append = (row: string) => `compose exec -T db sh -c 'echo ${row} | tee -a /named/f /anonymous/f /folder/f'`
   await user.type(`docker compose up -d; docker ${append('old')}; docker compose stop; swarmctl up`)
   await user.type('swarmctl volume move "n2/$PWD/data" n1; swarmctl node update --availability drain n2')
   await waitFor('the task', () => user.type(`swarmctl ${append('new')}`), WAIT_MS)
   const advice = await user.type('swarmctl down')
-  t.comment(advice)
   t.match(advice, /left_rows has moved from n2 to n1/)
   t.match(advice, /\/left\/data has moved from n2 to n1/)
   t.match(advice, /an anonymous volume on n2 was copied/)
@@ -166,4 +168,21 @@ t.test('a node that is away keeps its guard, and one that has left lifts it by i
   t.match(await user.attempt('docker compose up -d'), BLOCKED)
   t.match(await n2.swarmctl(['down', '-p', 'away', '--lift-guard']), { code: 0, stdout: /again on this machine/ })
   await user.type('docker compose start')
+})
+
+t.test('a project that 0.9.0 has moved gets the guard after the upgrade', options(), async (t) => {
+  const { program } = await releasedPrograms(LAST_RELEASE)
+  const user = installation(t, 'old', `services: {db: {${BOX}, restart: always, volumes: [./data:/data]}}`, n1)
+  await n1.swarmctl(['swarm', 'leave', '--force'])
+  await n1.restartSwarmd({ program })
+  await user.type(`swarmctl swarm init --advertise-addr ${n1.address}`)
+  await user.type('docker compose up -d; docker compose exec -T db touch /data/f; docker compose stop')
+  t.match(await user.type('swarmctl up'), /There is no guard against Docker Compose on n1.*to unless-stopped/s)
+
+  await n1.restartSwarmd({})
+  await waitFor('the guard', () => user.type("swarmctl up | grep 'cannot start the project there'"), WAIT_MS)
+  t.match(await user.attempt('docker compose start'), BLOCKED)
+  t.match(await user.type('swarmctl down'), /\.\/data is outdated.*\{\.\/data: folder\}/s)
+  t.match(await user.attempt('docker compose start'), BLOCKED)
+  await user.type('swarmctl compose down --lift-guard; docker compose start')
 })
