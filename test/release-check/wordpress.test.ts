@@ -123,7 +123,7 @@ for (const { title, server, port, flags } of [
 
     t.comment(await user.type(`docker compose stop\nswarmctl up --resolve-image never ${flags}`))
     await serves(server === other ? manager : server, 'in the cluster')
-    await user.type('swarmctl down; docker compose start')
+    await user.type('swarmctl down --lift-guard; docker compose start')
     await serves(server, 'the originals are still usable')
     await user.type('docker compose stop')
   })

@@ -103,15 +103,15 @@ volumes: {rows: {}}`
   const stopped = await user.attempt(`docker compose stop; ${UP} --dry-run`)
   t.same(stopped.stderr.match(/\S+ \w+ unhealthy/g), ['site-sick-1 was unhealthy'])
 
-  user.write({ 'compose.yaml': compose('shared', '{disable: true}') })
+  user.write({ 'compose.yaml': compose('shared', '{disable: true}'), 'old.yaml': compose('front', failing) })
   const first = await user.type(`swarmctl network create -d overlay --attachable shared; ${UP}`)
   t.notMatch(first, /unhealthy under Compose/)
-  t.match(first, /systemctl disable/)
-  const { stderr: twice } = await user.attempt(`docker start site-well-1; ${UP}`)
+  t.match(first, /cannot hold for site_well on n2.* disable the systemd units/)
+  const { stderr: twice } = await user.attempt(`docker rm site-well-1; docker compose -f old.yaml up -d well; ${UP}`)
   await user.type(/`(docker kill site-well-1)`/.exec(twice)?.[1] ?? 'false')
-  await user.type(/docker compose -p site down/.exec(first)?.[0] ?? 'false')
+  await user.type('docker compose down')
   t.equal(await user.type('swarmctl compose exec -T well ls /d; docker compose ps -aq'), 'row')
-  t.notMatch(await user.type(UP), /fallback/)
+  t.notMatch(await user.type(UP), /guard/)
 })
 
 t.test('a neighbour on a network of the cluster is not lost', OPTIONS, async (t) => {

@@ -124,7 +124,7 @@ t.test("Compose's volume and a namesake that has moved away need a choice", OPTI
   await user.type(
     `docker compose up -d; docker ${inDb('echo first > /a/rows')}; docker compose stop; swarmctl compose up -d`,
   )
-  await user.type('swarmctl volume move back_rows n1; swarmctl down')
+  await user.type('swarmctl volume move back_rows n1; swarmctl down --lift-guard')
   await user.type(`docker compose start; docker ${inDb('echo second > /a/rows')}; docker compose stop`)
   t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /volume use n2\/back_rows/ })
   await user.type('swarmctl volume use n2/back_rows; swarmctl compose up -d')
