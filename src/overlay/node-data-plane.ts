@@ -167,7 +167,11 @@ export class NodeDataPlane {
         encryptionKeys: this.#encryption.publicKeys(),
         encryptionProblem: this.#encryption.problem(),
         ...(this.#stage !== 'off' && {
-          encryption: { stage: this.#stage, unreached: this.#encryption.unreached().slice(0, MAX_REPORTED) },
+          encryption: {
+            stage: this.#stage,
+            unreached: this.#encryption.unreached().slice(0, MAX_REPORTED),
+            trial: this.#paths.trial.report,
+          },
         }),
         ...(this.#paths.report.length > 0 && { brokenPaths: this.#paths.report.slice(0, MAX_REPORTED) }),
         ...(this.#spares.report.length > 0 && { spares: this.#spares.report }),
@@ -388,10 +392,10 @@ export class NodeDataPlane {
       const hasPeers = !keys || keys.some(({ kind }) => kind === 'peer')
       const stage = (hasPeers && settledStage(this.state)) || this.#stage
       await this.#steps.run(() => this.#applyToKernel(keys))
-      if (stage !== this.#stage) {
-        this.#stage = stage
-        this.#report.post()
-      }
+      const isNewStage = stage !== this.#stage
+      this.#stage = stage
+      if (hasPeers) this.#paths.trial.follow(stage)
+      if (isNewStage) this.#report.post()
       this.#report.kernelFailed(undefined)
       this.#reportRefusals()
     } catch (error) {

@@ -18,15 +18,33 @@ export interface EncryptionReport {
   readonly stage: EncryptionStage
   /** in the stage `handshakes`: the ids of the nodes with which it has had no handshake */
   readonly unreached: readonly string[]
+  /** undefined from a node of 0.9.0 */
+  readonly trial?: TrialReport
+}
+
+/** The ids of the nodes from which overlay packets have not returned through WireGuard (overlay/probe/tunnel-trial.ts). */
+export interface TrialReport {
+  /** no packet has returned */
+  readonly silent: readonly string[]
+  /** only small ones have */
+  readonly narrow: readonly string[]
 }
 
 /** The answer of `GET /swarmd/encryption`. */
 export interface EncryptionJson {
   readonly Stage: EncryptionStage
-  /** whether the cluster's setting asks for encryption */
+  /** whether the cluster wants encryption, by its setting or because its nodes have public addresses */
   readonly IsWanted: boolean
   /** why the cluster does not take the next step, one sentence each */
   readonly Obstacles: readonly string[]
+}
+
+/** The answer of `GET /swarmd/encryption/node`. */
+export interface NodeEncryptionJson {
+  /** the stage that this node has; undefined until it has heard from the cluster */
+  readonly Stage?: EncryptionStage
+  /** why this node cannot encrypt; empty if it can, undefined while its data plane starts */
+  readonly Problem?: string
 }
 
 export const WIREGUARD_PORTS_TEXT = 'UDP 51833 and 51834'

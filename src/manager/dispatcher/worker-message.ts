@@ -275,8 +275,14 @@ function parseEncryption(value: unknown): EncryptionReport {
   const report = fields(value, 'encryption')
   const stage = ENCRYPTION_STAGES.find((known) => known === report.stage)
   if (!stage) throw malformed('stage')
-  const unreached = list(report.unreached, 'unreached', MAX_REPORTED, (id) => text(id, 'nodeId').slice(0, MAX_ID))
-  return { stage, unreached }
+  const ids = (given: unknown, what: string): readonly string[] =>
+    list(given, what, MAX_REPORTED, (id) => text(id, 'nodeId').slice(0, MAX_ID))
+  const trial = report.trial === undefined ? undefined : fields(report.trial, 'trial')
+  return {
+    stage,
+    unreached: ids(report.unreached, 'unreached'),
+    ...(trial && { trial: { silent: ids(trial.silent, 'silent'), narrow: ids(trial.narrow, 'narrow') } }),
+  }
 }
 
 /** A text that is no private /16 is left out. */

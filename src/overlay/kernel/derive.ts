@@ -33,6 +33,8 @@ import {
   PEER_MARK_BIT,
   peerMark,
   routingTable,
+  TRIAL_TUNNEL,
+  TRIAL_VNI,
   tunnelName,
   tunnelTarget,
   wireguardAddress,
@@ -40,7 +42,7 @@ import {
 import { EGRESS_NETWORK_ID, type LocalAttachment, type Self } from '../records/desired-state.ts'
 import type { Placement } from './container-link.ts'
 import { type BridgePort, isIpv6, type KernelEntry, type LinkMake, MAIN_TABLE } from './entry.ts'
-import { carriesIpv6, overlayMtu } from './mtu.ts'
+import { carriesIpv6, overlayMtu, trialMtu } from './mtu.ts'
 import { outsideRoutes, outsideRules, UNMARKED_PRIORITY } from './outside-routes.ts'
 
 /** The settings and cluster-wide facts that are needed, besides a record itself, to derive the record's kernel entries. */
@@ -95,6 +97,32 @@ export function deriveBase(around: DeriveContext): readonly KernelEntry[] {
       table: MAIN_TABLE,
     })),
     ...fitting(gatewayMtu(around), gatewayLinks(around)),
+    ...trialLink(around),
+  ]
+}
+
+/** Has the source address and port of the plain VXLANs, so that firewalls cannot tell its packets from theirs. */
+function trialLink(around: DeriveContext): readonly KernelEntry[] {
+  const { config, self, encryption, underlayMtu } = around
+  if (!self || encryption === 'off') return []
+  const address = wireguardAddress(config.wireguardSubnet, self.number)
+  const [local, port, mac] = [tunnelSource(self, around), config.dataPathPort, endpointMac([address])]
+  return [
+    { kind: 'link', device: TRIAL_TUNNEL, make: { kind: 'vxlan', vni: TRIAL_VNI, local, port, proxy: false, mac } },
+    deviceEntry(TRIAL_TUNNEL, trialMtu(underlayMtu, self.address)),
+    { kind: 'address', device: TRIAL_TUNNEL, address: `${address}/32` },
+  ]
+}
+
+function trialPath(peer: Peer, around: DeriveContext): readonly KernelEntry[] {
+  const { config, self, encryption } = around
+  if (!self || encryption === 'off' || peer.number === self.number) return []
+  const address = wireguardAddress(config.wireguardSubnet, peer.number)
+  const mac = endpointMac([address])
+  return [
+    tunnelEntry(TRIAL_TUNNEL, mac, { ...peer, encryption: 'sending' }, false, around),
+    { kind: 'neighbour', device: TRIAL_TUNNEL, address, mac },
+    route(4, MAIN_TABLE, address, address, TRIAL_TUNNEL),
   ]
 }
 
@@ -158,6 +186,10 @@ function gatewayTunnel(
  * connections that entered the cluster through that node.
  */
 export function derivePeer(peer: Peer, around: DeriveContext): readonly KernelEntry[] {
+  return [...gatewayPaths(peer, around), ...trialPath(peer, around)]
+}
+
+function gatewayPaths(peer: Peer, around: DeriveContext): readonly KernelEntry[] {
   const { self, gateway } = around
   const block = gateway && gatewayBlock(around.config, gateway, peer.number)
   if (!self || !around.block || !block || peer.number === self.number) return []

@@ -39,6 +39,11 @@ export function overlayMtu(
   return Math.max(underlay - overhead, floor)
 }
 
+/** MTU of the VXLAN that tries the way through WireGuard. Its largest packet fills the tunnel, as those of the overlays will. */
+export function trialMtu(underlay: number, vtep: string): number {
+  return overlayMtu({ mtu: 0, encrypted: true, subnets: [] }, underlay, vtep)
+}
+
 /** Whether a link with this MTU can carry IPv6. The kernel disables IPv6 on links below IPV6_MIN. 0 means that no MTU is configured. */
 export function carriesIpv6(mtu: number): boolean {
   return mtu === 0 || mtu >= IPV6_MIN

@@ -1,5 +1,5 @@
 // Runs PathWatch on a real node: opens a UDP socket for it in the data plane's namespace, saves the faults that it finds, and marks the
-// affected end points in the desired state.
+// affected end points in the desired state. TunnelTrial shares the socket.
 
 import type { Socket } from 'node:dgram'
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
@@ -14,12 +14,19 @@ import type { Clock } from '../../lib/time/clock.ts'
 import { namespaceId } from '../dns/name-service.ts'
 import type { HolderLink } from '../process/holder-link.ts'
 import { readFrom, type SocketSpec } from '../process/raw-socket.ts'
-import { type DataPlaneConfig, gatewayBlock, gatewayNetwork, namespacePath } from '../records/data-plane-config.ts'
+import {
+  type DataPlaneConfig,
+  gatewayBlock,
+  gatewayNetwork,
+  namespacePath,
+  wireguardAddress,
+} from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import type { Connection } from '../rules/open-connections.ts'
 import { PATH_PORTS } from '../rules/probe-rules.ts'
 import { Bypass } from './bypass.ts'
 import { type Channel, type Findings, NO_FINDINGS, PathWatch } from './path-watch.ts'
+import { TunnelTrial } from './tunnel-trial.ts'
 
 export interface PathKeeperOptions {
   readonly stateDirectory: string
@@ -40,6 +47,7 @@ const SOCKET = 'paths@'
 const LOGGED_MAX = 20
 
 export class PathKeeper {
+  readonly trial: TunnelTrial
   readonly #options: PathKeeperOptions
   readonly #file: string
   readonly #bypass: Bypass
@@ -66,6 +74,16 @@ export class PathKeeper {
       onUnanswered: options.onUnanswered,
       clock: realClock(clock),
       random,
+    })
+    this.trial = new TunnelTrial({
+      state: records,
+      send: (nodeNumber, datagram) => {
+        const address = this.#config && wireguardAddress(this.#config.wireguardSubnet, nodeNumber)
+        if (address) this.#socket?.udp.send(datagram, PATH_PORTS.notice, address)
+      },
+      onChange: () => options.onChange([]),
+      onUnanswered: options.onUnanswered,
+      clock: realClock(clock),
     })
   }
 
@@ -116,6 +134,7 @@ export class PathKeeper {
 
   async close(): Promise<void> {
     this.#watch.stop()
+    this.trial.stop()
     await Promise.all([this.#openings.idle(), this.#writes.idle()])
     this.#socket?.udp.close()
     this.#socket = undefined
@@ -135,6 +154,7 @@ export class PathKeeper {
     if (!handle) return
     const udp = await readFrom(handle, 'udp4')
     udp.on('message', (datagram) => this.#watch.receive(datagram))
+    udp.on('message', (datagram) => this.trial.receive(datagram))
     udp.on('error', (error) => log.debug({ reason: error.message }, 'the socket for probes failed'))
     this.#socket = { name, udp }
   }

@@ -1,5 +1,5 @@
-// The two kinds of datagrams that nodes exchange to find faults. A probe is sent back unchanged by the peer's kernel. A notice is read by
-// the peer's swarmd-net.
+// The datagrams that nodes exchange to find faults. A probe is sent back unchanged by the peer's kernel. A notice is read by
+// the peer's swarmd-net, which also answers a trial.
 
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { type Connection, isConnection } from '../rules/open-connections.ts'
@@ -28,19 +28,42 @@ export interface Notice {
   readonly ended?: readonly Connection[] | undefined
 }
 
+export interface Trial {
+  readonly isAnswer: boolean
+  /** `Peer.number` of the sender */
+  readonly nodeNumber: number
+  /** size of the IP packet */
+  readonly bytes: number
+}
+
 /** Maximum length of a list in a notice. */
 export const LISTED_MAX = 1_000
 
 const PROBE = 1
 const NOTICE = 2
+const TRIAL = 3
 const PROBE_BYTES = 4
 /** Size of the IPv4 and UDP headers. */
 const HEADER_BYTES = 28
 
 export function encodeProbe({ nodeNumber, encrypted, bytes }: Omit<Echo, 'kind'>): Buffer {
+  return padded(PROBE, encrypted, nodeNumber, bytes)
+}
+
+export function encodeTrial({ isAnswer, nodeNumber, bytes }: Trial): Buffer {
+  return padded(TRIAL, isAnswer, nodeNumber, bytes)
+}
+
+/** undefined for any other datagram */
+export function parseTrial(datagram: Buffer): Trial | undefined {
+  if (datagram[0] !== TRIAL || datagram.length < PROBE_BYTES) return undefined
+  return { isAnswer: datagram[1] === 1, nodeNumber: datagram.readUInt16BE(2), bytes: datagram.length + HEADER_BYTES }
+}
+
+function padded(kind: number, flag: boolean, nodeNumber: number, bytes: number): Buffer {
   const datagram = Buffer.alloc(Math.max(PROBE_BYTES, bytes - HEADER_BYTES))
-  datagram[0] = PROBE
-  datagram[1] = Number(encrypted)
+  datagram[0] = kind
+  datagram[1] = Number(flag)
   datagram.writeUInt16BE(nodeNumber, 2)
   return datagram
 }

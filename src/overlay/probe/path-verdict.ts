@@ -15,7 +15,7 @@ const MISSES = 7
 const HITS = 3
 /** A node that is down gets no traffic after this many failed probes in a row. They take less time than the leader's verdict. */
 const UNSURE_MISSES = 2
-const SMALL_BYTES = 64
+export const SMALL_BYTES = 64
 
 export function afterProbe({ recent, isBroken }: PathVerdict, returnedBytes: number): PathVerdict {
   if (!isBroken && returnedBytes === WHOLE) return WHOLE_PATH

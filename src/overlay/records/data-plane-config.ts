@@ -80,6 +80,10 @@ export const GATEWAY_BRIDGE_MAC = '02:42:64:60:00:01'
 export const GATEWAY_TUNNEL = 'vxg'
 /** VXLAN device of the gateway network for packets over WireGuard. It has the VNI of GATEWAY_TUNNEL, but another UDP port. */
 export const GATEWAY_TUNNEL_ENCRYPTED = 'vxge'
+/** The VXLAN that tries the way of the plain ones through WireGuard. Its ends have the nodes' WireGuard addresses. */
+export const TRIAL_TUNNEL = 'vxt'
+/** Just below the ids of networks. */
+export const TRIAL_VNI = 4095
 /**
  * Offsets of two subnets within the cluster's IPv6 prefix: that of the gateway network, and that of the veth between the host and the data
  * plane. In both subnets, the last 32 bits of an IPv6 address are the corresponding IPv4 address.

@@ -14,7 +14,7 @@ import { BALANCED_TABLE, balancedTable, GATEWAY_MACS, noteBalanced } from './bal
 import { hopLimitChains } from './hop-limit.ts'
 import { memberMaps } from './members.ts'
 import { NAMED_OWN_CHAIN, OWN_TARGETS } from './port-security.ts'
-import { ACCEPT_PROBES, PROBE_CHAINS, RECEIVE_PROBES } from './probe-rules.ts'
+import { ACCEPT_PROBES, ACCEPT_TRIALS, PROBE_CHAINS, RECEIVE_PROBES } from './probe-rules.ts'
 
 /** Name of the chain that refuses connections if no task can take them. */
 export const REFUSE_CHAIN = 'refuse'
@@ -216,6 +216,7 @@ ${memberMaps()}
     ct state established,related accept
     iifname "lo" accept
     ${ACCEPT_PROBES}
+    ${ACCEPT_TRIALS}
     icmp type { echo-request, destination-unreachable } accept
     icmpv6 type { echo-request, nd-neighbor-solicit, nd-neighbor-advert, packet-too-big, destination-unreachable } accept
     iifname "br*" meta l4proto { tcp, udp } th dport 53 accept

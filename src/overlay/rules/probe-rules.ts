@@ -1,7 +1,7 @@
 // The rules with which the kernel echoes the probes of other nodes. No process takes part, so a node answers exactly as long as it can
 // carry traffic, even while it is busy or swarmd-net restarts.
 
-import { GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED } from '../records/data-plane-config.ts'
+import { GATEWAY_TUNNEL, GATEWAY_TUNNEL_ENCRYPTED, TRIAL_TUNNEL } from '../records/data-plane-config.ts'
 
 /** UDP ports of probes and notices in the data plane's namespace. Both are sent from the port `notice`, and echoed probes return to it. */
 export const PATH_PORTS = { 'encrypted-probe': 6, probe: 7, notice: 8 } as const
@@ -25,6 +25,8 @@ const TUNNELS = `{ "${GATEWAY_TUNNEL}", "${GATEWAY_TUNNEL_ENCRYPTED}" }`
 export const RECEIVE_PROBES = `udp sport ${OWN} iifname ${TUNNELS} ip daddr @gateways4 jump probes`
 /** The rule that accepts probes and notices, for the chains `forward` and `input`. */
 export const ACCEPT_PROBES = `ct state untracked udp dport ${OWN} iifname ${TUNNELS} accept`
+/** The rule that accepts trials, for the chain `input`. */
+export const ACCEPT_TRIALS = `iifname "${TRIAL_TUNNEL}" udp dport ${OWN} accept`
 
 export const PROBE_CHAINS = `map ${PROBE_MARKS} { type ipv4_addr : mark; }
 
