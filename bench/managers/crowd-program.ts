@@ -102,8 +102,8 @@ async function join(number: number): Promise<void> {
     Resources: { NanoCPUs: 8e9, MemoryBytes: 2 ** 35 },
   }
   const engine = new SimulatedEngine({ clock, description })
-  // from the block for benchmarks (RFC 2544); nothing is sent there
-  const address = `198.18.${number >> 8}.${number & 255}`
+  // Nothing is sent there. The address is private, or the cluster would wait for these nodes to encrypt.
+  const address = `192.168.${number >> 8}.${number & 255}`
   const agent = new Agent({
     ...{ nodeId: identity.nodeId, managers, address, dataPathAddress: address, clock, random, log: silentLog },
     dialer: thinningDialer(new WsDialer({ credentials: () => identity, clock })),

@@ -113,6 +113,8 @@ export interface Cluster extends Base {
     readonly nodeIds: readonly string[]
     /** the last index of the former history that the store has; undefined if 0.9.0 has begun this one */
     readonly index?: number
+    /** The cluster's label for encryption at that moment, or empty. It goes once a node's report has turned encryption on again. */
+    readonly encryptionSetting?: string
   }
   /**
    * The last host name of each pin's node, by `pinKey`, if it is not the pin's own. It outlives the node, so that the machine gets its
@@ -149,6 +151,8 @@ export interface Node extends Base {
   readonly dataPathAddress: string
   /** the report of the node's data plane; undefined before the first one */
   readonly dataPath?: DataPlaneReport
+  /** When the node has joined a cluster that wants encryption (RFC 3339). It gets no tasks until the field is gone. */
+  readonly awaitsEncryptionSince?: string
   /** `DataPlaneReport.privateRanges` as swarmd has read them at its start */
   readonly privateRanges?: readonly string[]
   /** When the node went down (RFC 3339); some time later, its tasks are orphaned. Empty while the node is up. */

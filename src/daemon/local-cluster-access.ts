@@ -6,6 +6,7 @@ import type { Duplex } from 'node:stream'
 import type { AccessQuery } from '../api/http/access-log.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
 import type { KeptLogsRequest } from '../api/messages/dispatcher.ts'
+import type { DataPlaneReport } from '../api/networks/data-plane.ts'
 import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/networks/network-check.ts'
 import type { DiskPressure } from '../api/nodes/disk-pressure.ts'
@@ -135,6 +136,10 @@ export class LocalClusterAccess implements ClusterAccess {
 
   removedVolumes(): EngineVolumes['removed'] | undefined {
     return this.#swarmd.node?.volumes.removed
+  }
+
+  networkReport(): Promise<DataPlaneReport> {
+    return this.#options.dataPlane.report()
   }
 
   rotateNetworkKeys(): Promise<void> {

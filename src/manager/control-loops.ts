@@ -10,6 +10,7 @@ import { KeyedLoop } from './loop/keyed-loop.ts'
 import type { LoopOptions } from './loop/loop-options.ts'
 import { TurnBudget } from './loop/turn-budget.ts'
 import { AccessConversion } from './membership/access-conversion.ts'
+import { EncryptionJoiners } from './membership/encryption-joiners.ts'
 import { EncryptionStages } from './membership/encryption-stage.ts'
 import { FeatureLevel } from './membership/feature-level.ts'
 import { OrphanController } from './orchestrator/orphan-controller.ts'
@@ -70,6 +71,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new CertificateController(),
     new FeatureLevel(),
     new EncryptionStages(),
+    new EncryptionJoiners(),
     new AccessConversion(),
     new AuditTrimmer(),
     new ScheduleController(),

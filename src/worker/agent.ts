@@ -12,6 +12,7 @@ import { isAttachment, isStoppedAttachment } from '../api/object-facts.ts'
 import type { Network, Task } from '../api/objects.ts'
 import type { NodeStatusJson } from '../api/observe/own-restarts.ts'
 import type { NodeDescription } from '../api/spec.ts'
+import { poll } from '../lib/async/poll.ts'
 import { Scope, untilAborted } from '../lib/async/scope.ts'
 import { Histogram } from '../lib/collections/histogram.ts'
 import type { Log } from '../lib/log.ts'
@@ -130,6 +131,7 @@ export interface AgentRun {
 
 /** Bucket limits of the heartbeat latency histogram. One is at 200 ms, because other traffic may delay a heartbeat by that much. */
 const HEARTBEAT_BUCKETS_MS = [1, 2.5, 5, 10, 25, 50, 100, 200, 500, 1000, 2500, 5000]
+const FIRST_REPORT = { everyMs: 20, withinMs: 2000 } as const
 
 export class Agent {
   readonly #options: AgentOptions
@@ -468,6 +470,12 @@ export class Agent {
       node: this.#options,
       privateRanges: this.#options.privateRanges,
       resumeRecords: this.#resumeRecords,
+      firstReport: (signal) =>
+        poll(
+          this.#options.clock,
+          { ...FIRST_REPORT, signal },
+          () => !this.#options.dataPlane || this.#reporter.hasHeard,
+        ),
       reporter: this.#reporter,
       picker: this.#picker,
       log,

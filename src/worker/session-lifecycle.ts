@@ -37,6 +37,8 @@ export interface SessionLifecycleOptions {
   readonly stop: Pick<PlannedStop, 'sessionBegan'>
   readonly resumeRecords: Pick<ResumeRecords, 'sessionBegan' | 'setSources'>
   readonly prefetcher: Pick<ImagePrefetcher, 'set'>
+  /** Waits briefly for the data plane's report. A restored leader must learn from `hello` that this node encrypts. */
+  readonly firstReport: (signal: AbortSignal) => Promise<unknown>
   readonly reporter: Pick<DataPlaneReporter, 'takeForHello' | 'flush'>
   readonly picker: Pick<ManagerPicker, 'connected' | 'update' | 'managers'>
   readonly writer: Pick<StorageWriter, 'add'>
@@ -67,6 +69,7 @@ export class SessionLifecycle {
     await describer.first(signal)
     tasks.pokeAll()
     if (this.#options.privateRanges) this.#privateRanges = await this.#options.privateRanges()
+    if (this.#previousSessionId !== '') await this.#options.firstReport(signal)
     scope.spawn('describe', (inner) => describer.follow(inner))
     await sessions.run(
       {

@@ -585,23 +585,28 @@ t.test('the test of addresses corrects the guess', async (t) => {
   t.match(closed.findings[0], 'root@n2: 4789/udp is closed from 10.0.0.2 to 10.0.0.1')
 })
 
-t.test('a new cluster on public addresses encrypts if it can, and an existing one only on request', async (t) => {
-  const hosts = [publicHost(1), publicHost(2)]
-  t.match(plan(hosts).encryption, { setting: 'on', need: 'preferred' })
-  t.match(plan([host(1), host(2)]).encryption, { need: 'none' })
-  t.match(plan(hosts, { encrypt: false }).encryption, { setting: 'off', need: 'none' })
-  const reach = reachOf(hosts, PUBLIC, ['51833/udp'])
-  t.match(plan(hosts, { reach }), { encryption: { need: 'none' }, warnings: [/IN CLEAR.*51833 and 51834/] })
-  t.match(plan(hosts, { reach, encrypt: true }).findings[0], '51833/udp is closed')
+t.test(
+  'a new cluster on public addresses encrypts if it can, and an existing one gets WireGuard to do so',
+  async (t) => {
+    const hosts = [publicHost(1), publicHost(2)]
+    t.match(plan(hosts).encryption, { setting: 'on', need: 'preferred' })
+    t.match(plan([host(1), host(2)]).encryption, { need: 'none' })
+    t.match(plan(hosts, { encrypt: false }).encryption, { setting: 'off', need: 'none' })
+    const reach = reachOf(hosts, PUBLIC, ['51833/udp'])
+    t.match(plan(hosts, { reach }), { encryption: { need: 'automatic' }, warnings: [/IN CLEAR.*51833 and 51834/] })
+    t.match(plan(hosts, { reach, encrypt: true }).findings[0], '51833/udp is closed')
 
-  const cluster = clusterOf('prod', [{ ...node(1, 'manager'), Status: { State: 'ready', Addr: PUBLIC[0]! } }])
-  const again = [{ ...hosts[0]!, membership: { kind: 'manager', nodeId: 'id1' } } as const, hosts[1]!]
-  t.match(plan(again, { cluster }), { encryption: { need: 'none' }, warnings: [/not encrypted/] })
-  const installs = (changes: Partial<Situation>): readonly string[] =>
-    plan(again, { cluster, ...changes }).steps.flatMap(({ kind, host }) => (kind === 'wireguard' ? host.hostname : []))
-  t.same([installs({}), installs({ encrypt: true })], [[], ['n1', 'n2']])
-  t.same(installs({ cluster: { ...cluster!, encryption: 'on' } }), ['n2'])
-})
+    const cluster = clusterOf('prod', [{ ...node(1, 'manager'), Status: { State: 'ready', Addr: PUBLIC[0]! } }])
+    const again = [{ ...hosts[0]!, membership: { kind: 'manager', nodeId: 'id1' } } as const, hosts[1]!]
+    t.match(plan(again, { cluster }), { encryption: { need: 'automatic' }, warnings: [/not encrypted/] })
+    const installs = (changes: Partial<Situation>): readonly string[] =>
+      plan(again, { cluster, ...changes }).steps.flatMap(({ kind, host }) =>
+        kind === 'wireguard' ? host.hostname : [],
+      )
+    t.same([installs({ encrypt: false }), installs({})], [[], ['n1', 'n2']])
+    t.same(installs({ cluster: { ...cluster!, encryption: 'on' } }), ['n2'])
+  },
+)
 
 t.test('a second run does not ignore a corrected address', async (t) => {
   const cluster = clusterOf('prod', [node(1, 'manager')])

@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import { KEPT_STREAM } from '../../src/api/logs/kept-logs.ts'
 import { encodeFrame } from '../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../src/api/logs/log-options.ts'
+import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
 import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/networks/network-check.ts'
 import type { DiskPressure } from '../../src/api/nodes/disk-pressure.ts'
@@ -32,6 +33,7 @@ import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import type { StoredSnapshot } from '../../src/raft/raft-storage.ts'
 import type { OwnData } from '../../src/worker/tasks/own-data.ts'
+import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { noExternalCa } from './no-external-ca.ts'
 import { aCluster, aNode } from './objects.ts'
 
@@ -276,6 +278,10 @@ export class ApiCluster implements ClusterAccess {
 
   probe(nodeId: string, request: ProbeRequest): Promise<ProbeAnswer> {
     return this.probes(nodeId, request)
+  }
+
+  async networkReport(): Promise<DataPlaneReport> {
+    return QUIET_REPORT
   }
 
   async rotateNetworkKeys(): Promise<void> {

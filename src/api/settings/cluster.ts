@@ -62,7 +62,7 @@ export const CLUSTER = {
     label: 'io.swarmctl.encryption',
     help: 'whether all traffic of containers between nodes goes through WireGuard',
     format: oneOf('off', 'on'),
-    byDefault: 'off',
+    unset: 'the cluster sets `on` once its nodes reach each other over public addresses',
   }),
   resume: row({
     label: 'io.swarmctl.resume',

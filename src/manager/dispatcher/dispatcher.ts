@@ -29,6 +29,7 @@ import { DiskWaitServices } from './disk-wait-services.ts'
 import { DriverSecrets } from './driver-secrets.ts'
 import { type Goodbye, Handshakes, type Hello, hostOf, type SessionHost, type SessionMessage } from './handshakes.ts'
 import { heartbeatPace } from './heartbeat-pace.ts'
+import { restoredEncryption, withEncryptionWait } from './hello-encryption.ts'
 import { type ImageCopier, ImageSupply } from './image-supply.ts'
 import { Liveness } from './liveness.ts'
 import { NextImageDispatch } from './next-image-dispatch.ts'
@@ -256,6 +257,10 @@ export class Dispatcher {
     }
     const host: SessionHost = {
       isCurrent: (session) => scope === this.#scope && (!session || this.#sessions.get(nodeId) === session),
+      prepare: ({ dataPath }) => {
+        const transaction = restoredEncryption(this.#view, nodeId, dataPath)
+        return transaction && this.#options.proposer.propose(transaction)
+      },
       register: (hello) => this.#register(nodeId, connection, hello),
       receive: (session, message) => this.#receive(scope, session, message),
       ended: (session, goodbye) => this.#ended(session, goodbye),
@@ -388,7 +393,9 @@ export class Dispatcher {
       ...(node.downSince && { lastDownSince: node.downSince }),
       readySince: (isResumed && node.status.state === 'ready' && node.readySince) || now,
     })
-    void this.#write(nodeId, (node) => describedNode(registered(node), hello.description, now))
+    void this.#write(nodeId, (node) =>
+      describedNode(withEncryptionWait(this.#view, registered(node), now), hello.description, now),
+    )
     this.#log.info({ nodeId, sessionId: session.id, address }, 'node registered')
   }
 

@@ -42,6 +42,8 @@ export interface HandshakesOptions {
 export interface SessionHost {
   /** false once the leadership has ended in which the connection came, or once `session` is no longer the node's session */
   isCurrent(session: Session | undefined): boolean
+  /** Begins a write that must be applied before the node gets its session; undefined if there is none. */
+  prepare(hello: Hello): Promise<unknown> | undefined
   register(hello: Hello): Session
   receive(session: Session, message: SessionMessage): void
   ended(session: Session, goodbye: Goodbye | undefined): void
@@ -92,6 +94,9 @@ export class Handshakes {
     const addressOr = (given: string): string => given || hostOf(connection.remoteAddress)
     const admit = (): void =>
       handle(() => {
+        const writing = hello && host.prepare(hello)
+        if (writing)
+          return void writing.then(admit, () => connection.close(SESSION_CLOSE.expired, 'a write has failed'))
         this.#awaitingWelcome.delete(connection)
         if (hello) session ??= host.register(hello)
         hello = undefined

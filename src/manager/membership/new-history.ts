@@ -5,6 +5,7 @@ import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import { compareTaskStates } from '../../api/spec.ts'
 import { formatTime } from '../../lib/time/clock.ts'
+import { encryptionSetting } from '../addresses/encryption-wish.ts'
 import { withoutWaiting, withState } from '../cron/settle-due-times.ts'
 import { packChanges } from '../loop/pack-changes.ts'
 import { type Change, type StoreView, type Transaction, updateTo } from '../store/types.ts'
@@ -27,7 +28,7 @@ export function newHistory(view: StoreView, id: string, index = view.index): rea
     .filter((task) => isLive(task) && mayRun(task) && compareTaskStates(task.status.state, 'running') < 0)
     .filter((task) => hasLastingSlot(view, task) && trackedMounts(view, task).length > 0)
   const changes: readonly Change[] = [
-    updateTo({ ...cluster, history: { id, nodeIds, index } }),
+    updateTo({ ...cluster, history: { id, nodeIds, index, encryptionSetting: encryptionSetting(cluster) } }),
     ...beginRecovery(view, id),
     ...view.list('volume').flatMap(withoutTransfer),
     ...schedulesAfterRestore(view),

@@ -15,6 +15,7 @@ import { isReadyAndActive } from '../tasks/slots.ts'
 import { bindSourceFilter } from './bind-source-filter.ts'
 import { composeFolderFilter } from './compose-folder-filter.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
+import { encryptionWait } from './encryption-wait.ts'
 import type { Filter, SharedFilter } from './filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
 import { ownerFilter } from './owner-filter.ts'
@@ -255,7 +256,7 @@ export function filtersFor(
     encryption(task, isEncrypted),
     bindSourceFilter(task),
   ]
-  return [ready, diskPressure, ...optional.filter((filter) => filter !== undefined)]
+  return [ready, diskPressure, encryptionWait, ...optional.filter((filter) => filter !== undefined)]
 }
 
 export function passes(filters: readonly Filter[], info: NodeInfo): boolean {

@@ -1,21 +1,26 @@
 // Reports unencrypted traffic over public addresses, and nodes that keep the cluster from encrypting.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import { sendsEncrypted, talkInPublic } from '../../api/networks/cluster-encryption.ts'
+import type { Node } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { addressOf, encryptionSetting, encryptionWish } from '../addresses/encryption-wish.ts'
 import { ageMs } from '../loop/waits.ts'
-import { addressOf, encryptionObstacles } from '../membership/encryption-stage.ts'
+import { lackOfWireguard } from '../membership/encryption-faults.ts'
+import { ENCRYPTION_STEP_MS, joinerFault } from '../membership/encryption-joiners.ts'
+import { encryptionObstacles } from '../membership/encryption-stage.ts'
 import { objectName } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { command, ofNode } from './problem.ts'
 
-/** WireGuard repeats a lost handshake after 5 s. */
-const STAGE_TIMEOUT_MS = 20_000
+const INSTALL = 'Install wireguard-tools there, or wireguard-go if its kernel has no WireGuard.'
+const SWITCH_OFF = command('swarm', 'update', '--label-add', `${CLUSTER.encryption.label}=off`)
 
-/** No hint is given if the user has explicitly set encryption to `off`. */
+/** For a cluster whose feature level does not let it turn encryption on by itself. */
 export function encryptionHints(view: StoreView): readonly HintJson[] {
-  if (view.cluster()?.spec.Labels?.[CLUSTER.encryption.label] !== undefined) return []
+  if (encryptionSetting(view.cluster()) !== '' || hasFeature(view.cluster(), 'automaticEncryption')) return []
   if (!talkInPublic(view.list('node').map(addressOf))) return []
   return [
     {
@@ -30,27 +35,46 @@ export function encryptionProblems(view: StoreView, nowMs: number): readonly Pro
   const cluster = view.cluster()
   if (!cluster) return []
   const problem = { Kind: 'node-fault', Command: '', Since: '' } as const
-  const isLate = ageMs(parseTime(cluster.meta.updatedAt), nowMs) >= STAGE_TIMEOUT_MS
-  const waits = (isLate ? encryptionObstacles(view) : []).map(({ node, text }) =>
+  const isLate = (time: string): boolean => ageMs(parseTime(time), nowMs) >= ENCRYPTION_STEP_MS
+  const isInClear = encryptionWish(view) === 'automatic' && !sendsEncrypted(cluster.encryption)
+  const joiners = view.list('node').flatMap((node) => {
+    const isOverdue = node.awaitsEncryptionSince && (lackOfWireguard(node) || isLate(node.awaitsEncryptionSince))
+    const text = isOverdue && node.status.state === 'ready' ? joinerFault(view, node) : undefined
+    return text === undefined ? [] : [{ node, text }]
+  })
+  const isOther = (node: Node): boolean => !joiners.some((one) => one.node === node)
+  const idle = joiners.map(({ node, text }) =>
     ofNode(node, 'encryption', {
       ...problem,
-      Severity: 'warning',
-      Summary: `the change of the cluster's encryption waits for node ${objectName(node)}`,
+      Severity: 'critical',
+      Summary: `node ${objectName(node)} gets no tasks, because it does not encrypt its traffic`,
       Cause: `it ${text}`,
-      Advice:
-        'Remove the cause, or the node if it is gone for good. Until then, traffic between nodes may be unencrypted.',
+      Advice: `${lackOfWireguard(node) ? INSTALL : 'Remove the cause.'} To do without encryption, run "${SWITCH_OFF}".`,
     }),
   )
+  const obstacles = isInClear || isLate(cluster.meta.updatedAt) ? encryptionObstacles(view) : []
+  const waits = obstacles
+    .filter(({ node }) => isOther(node))
+    .map(({ node, text }) =>
+      ofNode(node, 'encryption', {
+        ...problem,
+        Severity: 'warning',
+        Summary: `${isInClear ? 'traffic crosses public networks in clear, because its' : "the change of the cluster's"} encryption waits for node ${objectName(node)}`,
+        Cause: `it ${text}`,
+        Advice: `Remove the cause, or the node if it is gone for good. ${isInClear ? `If the network is private, run "${SWITCH_OFF}".` : 'Until then, traffic between nodes may be unencrypted.'}`,
+      }),
+    )
   const unable = (sendsEncrypted(cluster.encryption) ? view.list('node') : [])
     .filter(({ status, dataPath }) => status.state === 'ready' && dataPath?.port && dataPath.encryptionProblem)
+    .filter(isOther)
     .map((node) =>
       ofNode(node, 'encryption', {
         ...problem,
         Severity: 'critical',
         Summary: `node ${objectName(node)} cannot encrypt, so its containers reach no other node`,
         Cause: node.dataPath?.encryptionProblem ?? '',
-        Advice: 'Install wireguard-tools there, or wireguard-go if its kernel has no WireGuard.',
+        Advice: INSTALL,
       }),
     )
-  return [...unable, ...waits]
+  return [...idle, ...unable, ...waits]
 }

@@ -26,6 +26,7 @@ import { writeExactJson } from '../../lib/encoding/exact-json.ts'
 import { errorCode } from '../../lib/errors.ts'
 import { tlsInfo } from '../../lib/net/x509-node.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { encryptionWaitTexts } from '../placement/encryption-wait.ts'
 import type { StoreView } from '../store/types.ts'
 import { rollbackWarning } from '../tasks/external-rollback.ts'
 import { backoffText } from '../tasks/restart-backoff.ts'
@@ -323,8 +324,10 @@ export function encodeTask(view: StoreView, stored: Task, wait?: TaskWait): stri
 // ---- nodes ----
 
 /** A ready node's message lists its disk pressure and the problems of its data plane. */
-function withMessage({ status, dataPath, description }: Node): { readonly Message?: string } {
+function withMessage(node: Node): { readonly Message?: string } {
+  const { status, dataPath, description } = node
   const problems = [
+    ...encryptionWaitTexts(node),
     ...(description.DiskPressure ?? []).map(pressureText),
     ...(description.BackupProblem ? [`no backup was written: ${description.BackupProblem}`] : []),
     ...(dataPath?.problems ?? []).map(({ message }) => message),

@@ -14,6 +14,11 @@ export class DataPlaneReporter {
     this.#send = send
   }
 
+  /** Whether the data plane has told what it has, or why it does not work. One that is still starting says that it is in no cluster. */
+  get hasHeard(): boolean {
+    return this.#fromDataPlane?.problems.some(({ code }) => code === 'NOT_IN_CLUSTER') === false
+  }
+
   onReport(report: DataPlaneReport): void {
     this.#fromDataPlane = report
     this.#report = { ...report, problems: [...this.#ownProblems, ...report.problems].slice(0, MAX_REPORTED) }

@@ -11,6 +11,7 @@ import { groupBy } from '../../../lib/collections/group-by.ts'
 import { countText } from '../../../lib/text/count-text.ts'
 import { newestEvents, newestTasks, taskEvents, type WhyOptions } from '../../diagnosis/why-history.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
+import { encryptionWaitTexts } from '../../placement/encryption-wait.ts'
 import { refusalOf } from '../../placement/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../../placement/node-info.ts'
 import { memoryShortage } from '../../problems/node-faults.ts'
@@ -39,6 +40,7 @@ export function whyNode(view: StoreView, node: Node, { nowMs, limit }: WhyOption
       ...availability(node, tasks),
       ...afterLoss(view, node, nowMs),
       ...(node.description.EngineProblem ? [`its Docker Engine fails: ${node.description.EngineProblem}`] : []),
+      ...encryptionWaitTexts(node),
       ...diskPressure(node),
       ...[memoryShortage(view, node, nowMs) ?? []].flat().map(({ Cause }) => `it is out of memory: ${Cause}`),
       ...(node.description.BackupProblem ? [noBackup(node.description.BackupProblem)] : []),

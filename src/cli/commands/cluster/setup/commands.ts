@@ -157,18 +157,19 @@ async function checkNetwork(
 ): Promise<readonly string[]> {
   const problems = await run.check(hosts)
   if (problems.length > 0 && need === 'preferred') {
-    await run.setEncryption(undefined)
+    await run.setEncryption('off')
     const inClear = await run.check(hosts)
-    // If the network fails either way, the cause is not WireGuard.
-    if (inClear.length > 0) await run.setEncryption('on')
-    else stderr.write(`WARNING: ${inClearText(`it does not pass through WireGuard (${problems[0]})`)}\n`)
+    // If the network fails either way, the cause is not WireGuard. Otherwise the cluster goes on trying it, without the label.
+    await run.setEncryption(inClear.length > 0 ? 'on' : undefined)
+    if (inClear.length === 0)
+      stderr.write(`WARNING: ${inClearText(`it does not pass through WireGuard (${problems[0]})`)}\n`)
     return inClear.length > 0 ? problems : []
   }
   if (problems.length > 0 && need === 'ended') {
     await run.setEncryption('on')
     return [...problems, 'The network does not work in clear, so the encryption is on again.']
   }
-  if (problems.length > 0 || need === 'none' || need === 'ended') return problems
+  if (problems.length > 0 || (need !== 'preferred' && need !== 'required')) return problems
   stdout.write('All traffic between the nodes is encrypted\n')
   if (run.withoutWireguard.length > 0)
     stderr.write(

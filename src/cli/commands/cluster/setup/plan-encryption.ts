@@ -1,7 +1,7 @@
 // Decides whether `cluster create` and `cluster add` encrypt the traffic between nodes. Pure.
 
 import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
-import { ENCRYPT_COMMAND } from '../../encryption-notes.ts'
+import { PROGRAM } from '../../../line/program.ts'
 import { closedWays, type Placed, type Reach, WIREGUARD_PORT } from './reach.ts'
 
 export interface EncryptionFacts {
@@ -20,9 +20,9 @@ export interface EncryptionPlan {
   readonly setting: 'on' | 'off' | undefined
   /**
    * `preferred`: if WireGuard does not work, the cluster continues without it. `ended`: the user turns encryption off, but it stays on if
-   * unencrypted traffic does not work.
+   * unencrypted traffic does not work. `automatic`: the cluster turns encryption on by itself when it can, and the command does not wait.
    */
-  readonly need: 'none' | 'ended' | 'preferred' | 'required'
+  readonly need: 'none' | 'ended' | 'automatic' | 'preferred' | 'required'
   readonly warnings: readonly string[]
 }
 
@@ -39,16 +39,16 @@ export function planEncryption({ asked, cluster, addresses, placed, reach }: Enc
   const unchanged = { setting: undefined, need: present === 'on' ? 'required' : 'none', warnings: [] } as const
   if (present !== undefined || !talkInPublic(addresses)) return unchanged
   if (cluster) {
-    const hint = `the nodes talk over public addresses, and the traffic between containers is not encrypted. "${ENCRYPT_COMMAND}" encrypts it`
-    return { ...unchanged, warnings: [hint] }
+    const hint = `the nodes talk over public addresses, and the traffic between containers is not encrypted yet. The cluster encrypts it as soon as it can, and "${PROGRAM} status" names what it waits for`
+    return { setting: undefined, need: 'automatic', warnings: [hint] }
   }
   const [closed] = reach
     ? placed.flatMap((a) => placed.flatMap((b) => (a === b ? [] : closedWays(reach, a, b, WIREGUARD_PORT))))
     : []
   if (closed === undefined) return { setting: 'on', need: 'preferred', warnings: [] }
-  return { ...unchanged, warnings: [inClearText(`${WIREGUARD_PORT} is closed ${closed}`)] }
+  return { setting: undefined, need: 'automatic', warnings: [inClearText(`${WIREGUARD_PORT} is closed ${closed}`)] }
 }
 
 export function inClearText(cause: string): string {
-  return `the traffic between containers crosses public networks IN CLEAR, because ${cause}. Let ${WIREGUARD_PORTS_TEXT} through between all nodes, and run this command again with --encrypt`
+  return `the traffic between containers crosses public networks IN CLEAR, because ${cause}. Let ${WIREGUARD_PORTS_TEXT} through between all nodes; the cluster then encrypts by itself`
 }

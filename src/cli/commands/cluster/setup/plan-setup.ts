@@ -115,9 +115,12 @@ export function planSetup(situation: Situation): SetupPlan {
   const contextLogins = contextLoginsOf(situation, managers)
   const steps: readonly SetupStep[] = [
     ...fresh.filter((host) => needsPackage(situation, host)).map((host) => ({ kind: 'install', host }) as const),
-    ...(encryption.need === 'none' || encryption.need === 'ended' ? [] : encryption.setting ? hosts : fresh).map(
-      (host) => ({ kind: 'wireguard', host }) as const,
-    ),
+    ...(encryption.need === 'none' || encryption.need === 'ended'
+      ? []
+      : cluster?.encryption === 'on'
+        ? fresh
+        : hosts
+    ).map((host) => ({ kind: 'wireguard', host }) as const),
     ...(situation.takesSocket ? hosts : []).map((host) => ({ kind: 'docker-socket', host }) as const),
     ...membershipSteps(situation, managers, choice.addresses),
     // A stored login stays, because all admins share it, and this one may be an alias of one machine.

@@ -115,7 +115,8 @@ export class SetupRun {
         )
     }
     let problems = await this.#untilNone(READY_MS, unready)
-    if (problems.length === 0) problems = await this.#untilNone(ENCRYPTION_MS, () => this.#encryptionProblems())
+    if (problems.length === 0 && this.#options.encryption.need !== 'automatic')
+      problems = await this.#untilNone(ENCRYPTION_MS, () => this.#encryptionProblems())
     if (problems.length > 0) return problems
     return this.#untilNone(
       NETWORK_MS,

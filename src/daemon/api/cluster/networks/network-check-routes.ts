@@ -1,5 +1,7 @@
 // Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and the state and keys of their encryption.
 
+import type { NodeEncryptionJson } from '../../../../api/networks/cluster-encryption.ts'
+import type { DataPlaneReport } from '../../../../api/networks/data-plane.ts'
 import type { ProbeAnswer } from '../../../../api/networks/network-check.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
@@ -41,12 +43,32 @@ export function networkCheckRoutes(server: Server): readonly Route[] {
       async (call, state) => sendJson(call, 200, encryptionStatus(state.view)),
     ),
     nodeRoute(
+      'GET',
+      '/swarmd/encryption/node',
+      {
+        action: 'administer',
+        object: 'network',
+        purpose: "Returns this node's stage of encryption, and why it cannot encrypt.",
+        answer: 'NodeEncryptionJson',
+      },
+      async (call) => sendJson(call, 200, nodeEncryption(await server.cluster.networkReport())),
+    ),
+    nodeRoute(
       'POST',
       '/swarmd/network-keys/rotate',
       { action: 'administer', object: 'network', purpose: 'Has every node replace its key for encrypted traffic.' },
       (call) => rotate(server, call),
     ),
   ]
+}
+
+function nodeEncryption(report: DataPlaneReport): NodeEncryptionJson {
+  const { port, encryption, encryptionKeys, encryptionProblem, problems } = report
+  const isInCluster = !problems.some(({ code }) => code === 'NOT_IN_CLUSTER')
+  // A node without a data plane has no traffic to encrypt.
+  const Problem = port === 0 ? '' : encryptionProblem
+  const isKnown = encryptionKeys.length > 0 || encryptionProblem !== ''
+  return { ...(isInCluster && { Stage: encryption?.stage ?? 'off' }), ...(isKnown && { Problem }) }
 }
 
 /**
