@@ -186,6 +186,62 @@ soakTest('nothing goes in clear after a lost device, lost rules, new keys and a 
   t.ok(wire.length < 100, `the capture is empty but for its header: ${wire.length} bytes`)
 })
 
+/** Addresses for documentation, on the lab's own switch. */
+const publicOf = ({ plan }: LabHost): string => `203.0.113.${10 + plan.number}`
+const problems = async (): Promise<string> => (await n1.swarmctl(['status'])).stdout
+const firewall = (rule: string): string =>
+  `nft 'table inet own; delete table inet own; table inet own { chain in { type filter hook input priority 10; ${rule}; }; }'`
+const SMALL_ONLY = 'udp dport 51833-51834 meta length > 1000 drop'
+
+soakTest('on public addresses, traffic moves by itself, but only through tunnels that carry it', async (t) => {
+  await leaveAll(lab)
+  for (const host of lab.hosts) await shell(host, `ip addr add ${publicOf(host)}/24 dev eth0`)
+  await shell(n2, firewall(SMALL_ONLY))
+  net = await NetworkLab.form(lab, 'worker', publicOf)
+  // Its packets do not go through WireGuard yet, and a network with an MTU of its own keeps it.
+  await net.swarmctl('network create -d overlay --opt com.docker.network.driver.mtu=1450 wide')
+  await net.swarmctl(
+    'service create -d --no-resolve-image -l io.swarmctl.pull-policy=never --name wide --mode global --network wide hello:1',
+  )
+  const [from, to] = await net.tasks('wide')
+  const containers = await net.containerIds()
+  const lost = startLoad(t)
+  for (const [rule, cause] of [
+    [SMALL_ONLY, /in clear.*\n.*only small packets/],
+    ['iifname "swc-wg*" udp dport 4789 drop', /in clear.*\n.*no overlay packet.*UDP 4789/],
+  ] as const) {
+    await shell(n2, firewall(rule))
+    await net.until('status names the cause', async () => cause.test(await problems()))
+    t.equal((await status()).Stage, 'handshakes')
+  }
+  await ask('off')
+  t.notMatch(await problems(), 'in clear')
+  await shell(n2, firewall('iifname "swc-wg*" udp dport 4789 ct state != new drop'))
+  await net.swarmctl('swarm update --label-rm io.swarmctl.encryption')
+  await net.until('encryption is on', async () => (await status()).Stage === 'on')
+  t.same(await lost(), [])
+  t.same(await net.containerIds(), containers)
+  t.notMatch(await onTheWire(), CLEAR)
+  const address = (await addressesOf(to!)).find((one) => one.startsWith('10.0.')) ?? ''
+  t.match(
+    await from.exec('busybox', 'ping', '-c', '3', '-s', '1422', address),
+    { code: 0 },
+    'packets of 1450 bytes pass',
+  )
+})
+
+soakTest('a node that joins behind a closed firewall gets tasks when it opens', async (t) => {
+  await shell(n2, firewall('udp dport 51833-51834 drop'))
+  await n2.swarmctl(['swarm', 'leave'])
+  await net.swarmctl('node rm --force n2')
+  const token = await net.swarmctl('swarm join-token -q worker')
+  await n2.swarmctl(['swarm', 'join', '--token', token, '--advertise-addr', publicOf(n2), publicOf(n1)])
+  await net.until('status tells why', async () => /n2 gets no tasks.*\n.*UDP 51833/.test(await problems()))
+  t.equal((await n2.docker(['ps', '-q'])).stdout, '')
+  await shell(n2, 'nft delete table inet own')
+  await net.tasks('plain')
+})
+
 soakTest('nodes with IPv6 addresses encrypt too', async (t) => {
   await leaveAll(lab)
   const addressOf = ({ plan }: LabHost): string => `fd99::${plan.number}`

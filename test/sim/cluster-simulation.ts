@@ -16,7 +16,7 @@ import { WaitReasons } from './checks/cluster-wait-reasons.ts'
 import { Waits } from './checks/cluster-waits.ts'
 import { renumberMachine } from './cluster/cluster-addresses.ts'
 import { DataPlaneWatch } from './cluster/cluster-data-plane.ts'
-import { requireSafeStep } from './cluster/cluster-encryption.ts'
+import { requireSafeStep, watchPublicCluster } from './cluster/cluster-encryption.ts'
 import type { SimMachine } from './cluster/cluster-machine.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster/cluster-profile.ts'
 import { type Marks, SimulatedCluster } from './cluster/simulated-cluster.ts'
@@ -118,6 +118,7 @@ class ClusterSimulation {
   readonly #clocks: WrongClocks | undefined
   readonly #powerCuts: PowerCuts | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
+  #openFirewall: () => void = () => {}
   #lateMs = 0
   #changedMs = 0
   #convergedMs = 0
@@ -259,6 +260,7 @@ class ClusterSimulation {
     const { stormMs, rewinds, losesMajority } = cluster.profile
     const view = cluster.leader()?.manager?.store
     if (view) this.#rewinds.backUp(view)
+    this.#openFirewall()
     this.#phase = 'storm'
     cluster.trace('', 'faults begin')
     this.#faults.begin()
@@ -324,6 +326,7 @@ class ClusterSimulation {
     const cluster = this.#cluster
     const { machines, clock } = cluster
     const watch = new DataPlaneWatch()
+    this.#openFirewall = watchPublicCluster(cluster)
     // After a rewind, managers do not know tasks of lost entries until their nodes return.
     cluster.observers.add((event) => {
       if (cluster.rewinds === 0) watch.observe(event, machines, clock.nowMs())

@@ -56,6 +56,15 @@ const causes = short({ workers: 1, stormMs: 8_000, hasCauses: true, badImageRate
 const hooks = short({ stormMs: 10_000, hasHooks: true })
 
 const QUICK: Readonly<Record<string, Case>> = {
+  'a cluster on public addresses encrypts when its tunnels work, and a restore does not end that': {
+    simulate: short({ publicAddresses: 'firewalled', rewinds: 1, maxServices: 1 }),
+    furtherSeeds: from(1),
+    reaches: [
+      'a joining node has waited for encryption',
+      'a public cluster begins to encrypt',
+      'a restored cluster encrypts again',
+    ],
+  },
   'a cluster keeps all guarantees and converges': {
     simulate: short(),
     seeds: [4],

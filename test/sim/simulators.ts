@@ -51,6 +51,11 @@ const BY_KIND = {
   external: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile, profile: { movesOut: true } }),
   resume: (options) => simulateCluster({ ...options, drawProfile: drawResumeProfile }),
   floor: (options) => simulateCluster({ ...options, drawProfile: drawFloorProfile }),
+  public: (options) =>
+    simulateCluster({
+      ...options,
+      profile: { publicAddresses: options.seed % 2 ? 'firewalled' : 'open', rewinds: options.seed % 2 },
+    }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
   paths: simulatePaths,

@@ -20,6 +20,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
   clocks: 2,
   resume: 2,
   floor: 6,
+  public: 4,
   releases: 10,
   external: 4,
   certificates: 2,

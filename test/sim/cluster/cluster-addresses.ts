@@ -53,7 +53,7 @@ export function staleAddresses(
     'its record': [node.status.address],
     'its record as a manager': node.manager ? [node.manager.address] : [],
     consensus: members.filter(({ id }) => id === node.manager?.raftId).map((member) => member.address),
-    'a data plane': tunnels.map((peer) => peer.address),
+    'a data plane': tunnels.map((peer) => (peer.address === machine.dataPathAddress ? ip : peer.address)),
   }
   return Object.entries(known).flatMap(([who, list]) =>
     list.filter((one) => one !== ip && one !== address).map((one) => `${who} has ${one} for ${host}, not ${ip}`),

@@ -43,6 +43,7 @@ export interface NodeFiles {
 export interface DaemonOptions {
   readonly host: string
   readonly ip: string
+  readonly dataPathAddress: string
   readonly plainContainers: SimulatedPlainContainers
   readonly files: NodeFiles
   readonly featureLevel: number
@@ -111,7 +112,7 @@ export class Daemon {
       log,
       managers,
       address: ip,
-      dataPathAddress: ip,
+      dataPathAddress: options.dataPathAddress,
       featureLevel: options.featureLevel,
       describe: (description) => ({
         ...description,

@@ -33,6 +33,7 @@ export interface MachineOptions extends Pick<SocketsOptions, 'mark' | 'fail'> {
   readonly host: string
   /** Any other machine that is taken for a clone fails the run. */
   readonly isClone: boolean
+  readonly isPublic: boolean
   readonly clock: Clock
   readonly random: SeededRandom
   readonly network: SimulatedNetwork
@@ -110,6 +111,7 @@ export class SimMachine {
     })
     this.engine.onStopSignal = (taskId) => options.onStopSignal(this, taskId)
     this.dataPlane = new SimulatedDataPlane({ clock })
+    this.dataPlane.say({ encryptionKeys: ['1:51833:key'] })
     this.#witness = new SimulatedWitness(this.engine, { dial: (dial) => this.#dialAsNode(dial) }, clock)
     const connections = random.fork()
     this.dataPlane.busyMs = () => (connections.float() < 0.4 ? connections.float() * 3_000 : 0)
@@ -121,6 +123,11 @@ export class SimMachine {
 
   get ip(): string {
     return this.#renumbered === 0 ? this.host : `${this.host}+${this.#renumbered}`
+  }
+
+  get dataPathAddress(): string {
+    const number = [...this.host].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 0xffff, 0)
+    return this.#options.isPublic ? `2001:db8::${number.toString(16)}:${this.#renumbered}` : this.ip
   }
 
   get address(): string {
@@ -356,6 +363,7 @@ export class SimMachine {
     return new Daemon({
       host,
       ip: this.ip,
+      dataPathAddress: this.dataPathAddress,
       plainContainers: this.plainContainers,
       files: this.files!,
       featureLevel: this.featureLevel,

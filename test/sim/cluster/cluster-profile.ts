@@ -87,6 +87,8 @@ export interface ClusterProfile {
   readonly clockDrift: number
   /** Wall clocks are set wrong by days or years. */
   readonly setsClocks?: boolean
+  /** The tunnels have public addresses. `firewalled`: the first machine drops WireGuard's large packets until the faults begin. */
+  readonly publicAddresses?: 'open' | 'firewalled'
   readonly snapshotInterval: number
   readonly keepEntries: number
   /** share of operations on nodes (drain, promote, remove …) */

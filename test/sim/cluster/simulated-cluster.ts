@@ -138,6 +138,7 @@ export class SimulatedCluster {
     const machine = new SimMachine({
       host,
       isClone,
+      isPublic: this.profile.publicAddresses !== undefined,
       clock: new DriftingClock(this.clock, { rate, offsetMs: random.float() * clockOffsetMs }),
       random: random.fork(),
       network: this.network,

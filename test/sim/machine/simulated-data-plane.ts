@@ -1,6 +1,8 @@
 // Simulates a machine's data plane on virtual time, for the simulator and for tests. The data plane outlives the worker, needs time for
 // changes, and can be unreachable.
 
+import { isDeepStrictEqual } from 'node:util'
+import { sendsEncrypted } from '../../../src/api/networks/cluster-encryption.ts'
 import type { DataPlaneKey, DataPlaneReport } from '../../../src/api/networks/data-plane.ts'
 import type { ProbeAnswer } from '../../../src/api/networks/network-check.ts'
 import { completeRanges, DEFAULT_NODE_RANGES } from '../../../src/api/networks/node-ranges.ts'
@@ -42,6 +44,9 @@ export class SimulatedDataPlane implements DataPlane {
   #report = QUIET_REPORT
   #queue: Promise<void> = Promise.resolve()
   #up = true
+  #dropsLargePackets = false
+  /** called when the node, which has encrypted, begins to send in clear */
+  onClear: () => void = () => {}
   /** all applied changes */
   readonly changes: DesiredChange[] = []
   /** how long a task's connections remain active after its withdrawal; by default, a task has no connections */
@@ -113,13 +118,24 @@ export class SimulatedDataPlane implements DataPlane {
     return this.#kernel.whole()
   }
 
-  /** Handshakes succeed at once. */
+  /** Handshakes and trials end at once. */
   #reportStage(): void {
     const stage = settledStage(this.state)
-    if (!stage || stage === (this.#report.encryption?.stage ?? 'off')) return
-    const { encryption: _before, ...report } = this.#report
+    if (!stage) return
+    const others = [...this.state.peers.keys()].filter((id) => id !== this.state.self?.nodeId)
+    const trial = { silent: [], narrow: this.#dropsLargePackets ? others : [] }
+    const encryption = stage === 'off' ? undefined : { stage, unreached: [], trial }
+    const { encryption: before, ...report } = this.#report
+    if (isDeepStrictEqual(encryption, before)) return
+    if (sendsEncrypted(before?.stage) && !sendsEncrypted(stage) && this.state.self) this.onClear()
     this.#report = report
-    this.say(stage === 'off' ? {} : { encryption: { stage, unreached: [] }, encryptionKeys: ['1:51833:key'] })
+    this.say(encryption ? { encryption, encryptionKeys: ['1:51833:key'] } : {})
+  }
+
+  /** Whether the host's firewall lets only WireGuard's small packets through. */
+  dropLargePackets(drops: boolean): void {
+    this.#dropsLargePackets = drops
+    this.#reportStage()
   }
 
   async facts(): Promise<DataPlaneFacts> {

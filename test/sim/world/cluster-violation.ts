@@ -93,6 +93,8 @@ export type ClusterProperty =
   | 'an end point comes with its peer'
   | 'a port leads to one service'
   | 'nothing is sent in clear'
+  | 'traffic moves only through tunnels that work'
+  | 'only a user ends encryption'
   | 'an address is free when nobody has it'
   | 'a task that cannot start has an exit code'
   | 'a removed service holds no network'
