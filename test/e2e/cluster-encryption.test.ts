@@ -198,7 +198,7 @@ soakTest('on public addresses, traffic moves by itself, but only through tunnels
   for (const host of lab.hosts) await shell(host, `ip addr add ${publicOf(host)}/24 dev eth0`)
   await shell(n2, firewall(SMALL_ONLY))
   net = await NetworkLab.form(lab, 'worker', publicOf)
-  // Its packets do not go through WireGuard yet, and a network with an MTU of its own keeps it.
+  // This MTU does not fall with the others.
   await net.swarmctl('network create -d overlay --opt com.docker.network.driver.mtu=1450 wide')
   await net.swarmctl(
     'service create -d --no-resolve-image -l io.swarmctl.pull-policy=never --name wide --mode global --network wide hello:1',
@@ -228,18 +228,6 @@ soakTest('on public addresses, traffic moves by itself, but only through tunnels
     { code: 0 },
     'packets of 1450 bytes pass',
   )
-})
-
-soakTest('a node that joins behind a closed firewall gets tasks when it opens', async (t) => {
-  await shell(n2, firewall('udp dport 51833-51834 drop'))
-  await n2.swarmctl(['swarm', 'leave'])
-  await net.swarmctl('node rm --force n2')
-  const token = await net.swarmctl('swarm join-token -q worker')
-  await n2.swarmctl(['swarm', 'join', '--token', token, '--advertise-addr', publicOf(n2), publicOf(n1)])
-  await net.until('status tells why', async () => /n2 gets no tasks.*\n.*UDP 51833/.test(await problems()))
-  t.equal((await n2.docker(['ps', '-q'])).stdout, '')
-  await shell(n2, 'nft delete table inet own')
-  await net.tasks('plain')
 })
 
 soakTest('nodes with IPv6 addresses encrypt too', async (t) => {

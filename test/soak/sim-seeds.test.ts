@@ -45,6 +45,7 @@ const LIKE_CLUSTER: readonly Kind[] = [
   'external',
   'resume',
   'floor',
+  'public',
 ]
 
 const first = Number(process.env.SEED ?? 1_000_000)

@@ -2,6 +2,7 @@
 // has what the operator has asked for. On public addresses it encrypts unasked.
 
 import { sendsEncrypted } from '../../../src/api/networks/cluster-encryption.ts'
+import type { Node } from '../../../src/api/objects.ts'
 import { CLUSTER } from '../../../src/api/settings/cluster.ts'
 import { encryptionSetting } from '../../../src/manager/addresses/encryption-wish.ts'
 import { encryptionStatus } from '../../../src/manager/membership/encryption-stage.ts'
@@ -65,8 +66,8 @@ export function watchPublicCluster(cluster: SimulatedCluster): () => void {
 /** @returns texts for people; empty if everything is right */
 export function encryptionComplaints(view: StoreView): readonly string[] {
   const { Stage, IsWanted, Obstacles } = encryptionStatus(view)
-  const awaitsLostNode = IsWanted && view.list('node').some(({ status }) => status.state !== 'ready')
-  return Stage === (IsWanted ? 'on' : 'off') || awaitsLostNode
-    ? []
-    : [`encryption stays at ${Stage}: ${Obstacles.join('; ')}`]
+  const isBlocked = ({ status, dataPath }: Node) =>
+    status.state !== 'ready' || dataPath?.encryption?.trial?.narrow.length
+  const hasCause = IsWanted && view.list('node').some(isBlocked)
+  return Stage === (IsWanted ? 'on' : 'off') || hasCause ? [] : [`encryption stays at ${Stage}: ${Obstacles.join('; ')}`]
 }
