@@ -41,7 +41,7 @@ const listed = (problem: RegExp): Promise<true> =>
 async function joinAnew(): Promise<string> {
   await must(n2, 'swarm', 'leave')
   await must(n1, 'node', 'rm', '--force', 'n2')
-  const token = await net.swarmctl('swarm join-token -q worker')
+  const token = (await net.swarmctl('swarm join-token -q worker')).trim()
   return must(n2, 'swarm', 'join', '--token', token, '--advertise-addr', publicOf(n2), publicOf(n1))
 }
 
