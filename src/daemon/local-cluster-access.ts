@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream'
 import type { AccessQuery } from '../api/http/access-log.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
 import type { KeptLogsRequest } from '../api/messages/dispatcher.ts'
-import type { DataPlaneReport } from '../api/networks/data-plane.ts'
+import type { NodeEncryptionJson } from '../api/networks/cluster-encryption.ts'
 import type { ManagerAddress } from '../api/networks/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../api/networks/network-check.ts'
 import type { DiskPressure } from '../api/nodes/disk-pressure.ts'
@@ -32,6 +32,7 @@ import type { ClusterNode } from './cluster-node.ts'
 import type { Machine } from './machine.ts'
 import type { InitRequest, JoinRequest, RestoreRequest } from './membership-requests.ts'
 import type { NodeFacts } from './metrics/sampler.ts'
+import { nodeEncryption } from './node-encryption.ts'
 import { openTunnel, requestTunnel } from './node-tunnel.ts'
 import { askRetirement } from './retirement-question.ts'
 import type { Swarmd } from './swarmd.ts'
@@ -138,8 +139,8 @@ export class LocalClusterAccess implements ClusterAccess {
     return this.#swarmd.node?.volumes.removed
   }
 
-  networkReport(): Promise<DataPlaneReport> {
-    return this.#options.dataPlane.report()
+  nodeEncryption(): Promise<NodeEncryptionJson> {
+    return nodeEncryption(this.#options.dataPlane)
   }
 
   rotateNetworkKeys(): Promise<void> {

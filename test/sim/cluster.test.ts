@@ -57,7 +57,7 @@ const hooks = short({ stormMs: 10_000, hasHooks: true })
 
 const QUICK: Readonly<Record<string, Case>> = {
   'a cluster on public addresses encrypts when its tunnels work, and a restore does not end that': {
-    simulate: short({ publicAddresses: 'firewalled', rewinds: 1, maxServices: 1 }),
+    simulate: data({ publicAddresses: 'firewalled', rewinds: 1, calmMs: 4_000, stormMs: 20_000 }),
     furtherSeeds: from(1),
     reaches: [
       'a joining node has waited for encryption',

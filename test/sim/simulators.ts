@@ -51,10 +51,11 @@ const BY_KIND = {
   external: (options) => simulateCluster({ ...options, drawProfile: drawReleaseProfile, profile: { movesOut: true } }),
   resume: (options) => simulateCluster({ ...options, drawProfile: drawResumeProfile }),
   floor: (options) => simulateCluster({ ...options, drawProfile: drawFloorProfile }),
-  public: (options) =>
+  public: ({ seed, ...options }) =>
     simulateCluster({
+      seed,
       ...options,
-      profile: { publicAddresses: options.seed % 2 ? 'firewalled' : 'open', rewinds: options.seed % 2 },
+      ...(seed % 2 === 0 ? { profile: { publicAddresses: 'open' } } : RESTORED_PUBLIC),
     }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
@@ -67,6 +68,12 @@ const BY_KIND = {
 } satisfies Record<string, Simulator>
 
 export type Kind = keyof typeof BY_KIND
+/** Only the operator of `data` removes the nodes that a restore has lost. */
+const RESTORED_PUBLIC = {
+  drawProfile: drawDataProfile,
+  profile: { publicAddresses: 'firewalled', rewinds: 1 },
+} as const
+
 export const SIMULATORS: Readonly<Record<Kind, Simulator>> = BY_KIND
 
 /** `passed`, or the failure and the last events. */

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { KEPT_STREAM } from '../../src/api/logs/kept-logs.ts'
 import { encodeFrame } from '../../src/api/logs/log-frames.ts'
 import type { LogOptions } from '../../src/api/logs/log-options.ts'
-import type { DataPlaneReport } from '../../src/api/networks/data-plane.ts'
+import type { NodeEncryptionJson } from '../../src/api/networks/cluster-encryption.ts'
 import type { ManagerAddress } from '../../src/api/networks/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../src/api/networks/network-check.ts'
 import type { DiskPressure } from '../../src/api/nodes/disk-pressure.ts'
@@ -33,7 +33,6 @@ import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
 import { VolumeKeeper } from '../../src/manager/volumes/volume-keeper.ts'
 import type { StoredSnapshot } from '../../src/raft/raft-storage.ts'
 import type { OwnData } from '../../src/worker/tasks/own-data.ts'
-import { QUIET_REPORT } from '../sim/machine/simulated-data-plane.ts'
 import { noExternalCa } from './no-external-ca.ts'
 import { aCluster, aNode } from './objects.ts'
 
@@ -280,8 +279,8 @@ export class ApiCluster implements ClusterAccess {
     return this.probes(nodeId, request)
   }
 
-  async networkReport(): Promise<DataPlaneReport> {
-    return QUIET_REPORT
+  async nodeEncryption(): Promise<NodeEncryptionJson> {
+    return { Stage: 'off', Problem: '' }
   }
 
   async rotateNetworkKeys(): Promise<void> {

@@ -12,7 +12,7 @@ import { PROGRAM } from '../line/program.ts'
 const ENCRYPT_COMMAND = `${PROGRAM} swarm update --label-add ${CLUSTER.encryption.label}=on`
 /** WireGuard repeats a lost handshake after 5 s. */
 const WAIT = { everyMs: 250, withinMs: 15_000 } as const
-const JOIN_WAIT = { everyMs: 100, withinMs: 3000 } as const
+const JOIN_WAIT = { everyMs: 100, withinMs: 10_000 } as const
 
 /** The command has already succeeded, so an error here only returns undefined. */
 function readEncryption(client: ApiClient): Promise<EncryptionJson | undefined> {

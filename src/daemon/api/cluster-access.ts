@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 import type { AccessQuery } from '../../api/http/access-log.ts'
 import type { LogOptions } from '../../api/logs/log-options.ts'
 import type { AttachmentRequest, KeptLogsRequest } from '../../api/messages/dispatcher.ts'
-import type { DataPlaneReport } from '../../api/networks/data-plane.ts'
+import type { NodeEncryptionJson } from '../../api/networks/cluster-encryption.ts'
 import type { ManagerAddress } from '../../api/networks/manager-address.ts'
 import type { ProbeAnswer, ProbeRequest } from '../../api/networks/network-check.ts'
 import type { DiskPressure } from '../../api/nodes/disk-pressure.ts'
@@ -143,8 +143,7 @@ export interface NetworkAccess {
    * @throws {CodedError} DATA_PLANE_UNAVAILABLE, DATA_PLANE_DOWN, ENCRYPTION_UNAVAILABLE, ROTATION_UNDER_WAY
    */
   rotateNetworkKeys(): Promise<void>
-  /** The report of this node's data plane. Never rejects. */
-  networkReport(): Promise<DataPlaneReport>
+  nodeEncryption(): Promise<NodeEncryptionJson>
 }
 
 /** Streams from other nodes: logs, usage, and tunnels to their APIs. */

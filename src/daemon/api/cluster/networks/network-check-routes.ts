@@ -1,7 +1,5 @@
 // Routes below /swarmd for functions that Docker's API lacks: testing the cluster's networks, and the state and keys of their encryption.
 
-import type { NodeEncryptionJson } from '../../../../api/networks/cluster-encryption.ts'
-import type { DataPlaneReport } from '../../../../api/networks/data-plane.ts'
 import type { ProbeAnswer } from '../../../../api/networks/network-check.ts'
 import { errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { sleep } from '../../../../lib/time/clock.ts'
@@ -51,7 +49,7 @@ export function networkCheckRoutes(server: Server): readonly Route[] {
         purpose: "Returns this node's stage of encryption, and why it cannot encrypt.",
         answer: 'NodeEncryptionJson',
       },
-      async (call) => sendJson(call, 200, nodeEncryption(await server.cluster.networkReport())),
+      async (call) => sendJson(call, 200, await server.cluster.nodeEncryption()),
     ),
     nodeRoute(
       'POST',
@@ -60,15 +58,6 @@ export function networkCheckRoutes(server: Server): readonly Route[] {
       (call) => rotate(server, call),
     ),
   ]
-}
-
-function nodeEncryption(report: DataPlaneReport): NodeEncryptionJson {
-  const { port, encryption, encryptionKeys, encryptionProblem, problems } = report
-  const isInCluster = !problems.some(({ code }) => code === 'NOT_IN_CLUSTER')
-  // A node without a data plane has no traffic to encrypt.
-  const Problem = port === 0 ? '' : encryptionProblem
-  const isKnown = encryptionKeys.length > 0 || encryptionProblem !== ''
-  return { ...(isInCluster && { Stage: encryption?.stage ?? 'off' }), ...(isKnown && { Problem }) }
 }
 
 /**
