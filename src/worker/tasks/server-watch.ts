@@ -9,11 +9,11 @@ import type { Task } from '../../api/objects.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
 import { allowsAnyWriters } from '../../api/volumes/labels.ts'
 import type { AssignedTask } from '../../api/worker-task.ts'
+import type { KeyedMutex } from '../../lib/async/keyed-mutex.ts'
 import { CodedError, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock, Timer } from '../../lib/time/clock.ts'
 import type { Databases, DataDirectory, ObservedContainer, ServerContainer } from '../executor.ts'
-import type { KeyedMutex } from '../volumes/keyed-mutex.ts'
 
 /** What a node knows about its containers. */
 export interface NodeServers {

@@ -1,7 +1,7 @@
 // The locks that keep a node's operations on volumes apart. An operation that needs the catalog's lock and another one takes the catalog's
 // last, or both at once. Two operations that took them in opposite orders would wait for each other forever.
 
-import { KeyedMutex } from './keyed-mutex.ts'
+import { KeyedMutex } from '../../lib/async/keyed-mutex.ts'
 
 const CATALOG = 'catalog'
 

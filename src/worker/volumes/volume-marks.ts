@@ -4,6 +4,7 @@
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { branchedOff, changed, firstLineage, type Lineage } from '../../api/volumes/lineage.ts'
+import { KeyedMutex } from '../../lib/async/keyed-mutex.ts'
 import { checked } from '../../lib/encoding/checksum.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
 import { setAside } from '../../lib/files/set-aside.ts'
@@ -11,7 +12,6 @@ import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime, parseTime } from '../../lib/time/clock.ts'
 import { CLOCKS_DIFFER_MS } from '../../lib/time/steady-time.ts'
 import { hasChangedSince, lastChangeSince, textIn } from './directories.ts'
-import { KeyedMutex } from './keyed-mutex.ts'
 import { readLineage, writeLineage } from './lineage-file.ts'
 
 export interface MarkedVolume {
