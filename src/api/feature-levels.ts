@@ -38,6 +38,8 @@ export const LEVELS = {
   sharedVolumes: 18,
   /** A leader of 0.9.0 would start a database on a fresh volume of its image. */
   imageDatabases: 18,
+  /** A leader or node of 0.9.0 would start a replica without the project files that it has changed. */
+  writtenFiles: 18,
   /** A leader of 0.9.0 would forget what Compose has had of a project. */
   movedIn: 18,
   /** A leader of 0.9.0 would open a port on every node, and a node of 0.9.0 cannot tell whether a port is meant for it. */

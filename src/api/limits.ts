@@ -102,8 +102,10 @@ export const LIMITS = {
   projectMountFiles: 10_000,
   /** All mounted files of one project. The store also holds those of the kept releases. */
   projectFileBytes: 32 * MIB,
-  /** The room that a task has, at least, for its own writes to project files. */
+  /** One changed project file that outlives its task. Where changes end with the task, it has at least this room for all of them. */
   projectWriteBytes: 64 * MIB,
+  /** The changed project files of a stack on one node that `up` checks for conflicts. */
+  listedWrittenFiles: 20_000,
   /** Volumes that one deployment fills from data folders. */
   filledVolumes: 200,
   /** Files of a data folder that `up` compares with its volume, and sends one by one. */

@@ -304,6 +304,10 @@ export interface Service extends Base {
   readonly wasSingle?: true
   /** undefined unless a database server of the service has its directory in a `VOLUME` of its image */
   readonly databaseVolumes?: DatabaseVolumes | undefined
+  /** the slots that have a volume with changed project files (api/mounts/written-volume.ts), in ascending order */
+  readonly writtenSlots?: readonly number[] | undefined
+  /** Only with `writtenSlots`: the `specVersion` of the last update that has rolled itself back. */
+  readonly failedSpecVersion?: number | undefined
   /** The `pre_start` step that this job runs; undefined for any other service. Such a job is not part of its stack's releases. */
   readonly preStartOf?: StepJob
   /** Set if the service is the job of a one-off command. Such a job is not part of its stack's releases either. */
@@ -509,6 +513,10 @@ export interface TaskStatus {
   readonly databaseTarget?: string
   /** the data directory below that mount's source, unless it is the source itself */
   readonly databasePath?: string
+  /** The node has project files that the replica has changed, in its volume for those. It stays when the task ends. */
+  readonly hasWrittenFiles?: true
+  /** for users: a change to those files that the node cannot keep, and why */
+  readonly unkeptWrite?: string | undefined
   /** whether the node has the image of the task's successor; read it with `nextImageOn` */
   readonly nextImage?: NextImageReport
   /**

@@ -1,6 +1,7 @@
 // A task and its status as a worker has them. Each has a few fields that the replicated store must never contain (`Storable` in
 // manager/store/types.ts). The worker writes all of them to its own disk.
 
+import type { KeptFiles } from './mounts/written-files.ts'
 import type { Task, TaskStatus } from './objects.ts'
 
 /**
@@ -21,6 +22,8 @@ export interface AssignmentMarks {
   readonly keepsDatabase?: true
   /** The replica's server has last run on another node, so a container of it on this node has outdated data. Set until the task runs. */
   readonly hasRunElsewhere?: true
+  /** Set if the changes to the task's project files outlive it. The node reads it when it prepares the task. */
+  readonly keptFiles?: KeptFiles
   /** Where the task's folders from Compose must lead (manager/tasks/compose-folders.ts). */
   readonly realPaths?: readonly RealPath[]
 }

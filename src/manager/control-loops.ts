@@ -32,6 +32,7 @@ import { ProjectClaims } from './volumes/claims/project-claims.ts'
 import { DatabaseVolumeKeeper } from './volumes/database-volume-keeper.ts'
 import { StayConversion } from './volumes/stay-conversion.ts'
 import { VOLUME_TIES } from './volumes/volume-ties.ts'
+import { WrittenVolumeKeeper } from './volumes/written-volume-keeper.ts'
 
 export interface ControlLoopOptions extends LoopOptions {
   readonly allocator?: Allocator
@@ -64,6 +65,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new VolumeOwners(),
     new HostnameKeeper(),
     new DatabaseVolumeKeeper(),
+    new WrittenVolumeKeeper(),
     new Rebalancer(),
     new JoinWatch(),
     new RootRotation(),

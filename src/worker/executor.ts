@@ -12,6 +12,7 @@ import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import type { AssignedTask } from '../api/worker-task.ts'
 import { CodedError } from '../lib/errors.ts'
+import type { TaskCopies } from './written/task-copies.ts'
 
 /** A task's container as the engine shows it. Its state goes back only with a restart, which changes `startedAt`. */
 export interface ObservedContainer {
@@ -192,6 +193,8 @@ export interface Listeners {
  */
 export interface Executor {
   readonly databases: Databases
+  /** Omitted by executors that keep no changes to project files. */
+  readonly taskCopies?: Pick<TaskCopies, 'look' | 'list' | 'flush'>
   /** The engine's description of this node. */
   describe(): Promise<NodeDescription>
   /** Omitted by executors on which Compose cannot run. */

@@ -130,6 +130,7 @@ const OPEN: Readonly<Record<string, Open>> = {
   'POST /swarmd/stacks/{id}/guard': { to: DEPLOYERS, id: 'STACK', namesStack: true },
   'DELETE /swarmd/stacks/{id}/guard': { to: DEPLOYERS, id: 'STACK', namesStack: true, status: 409 },
   'GET /swarmd/stacks/{id}/moved-in': { to: EVERYBODY, id: 'STACK', absent: 200 },
+  'GET /swarmd/stacks/{id}/written-files': { to: DEPLOYERS, id: 'STACK', absent: 200 },
   'GET /swarmd/stacks/{id}/releases': { to: EVERYBODY, id: 'STACK', absent: 200 },
   'GET /swarmd/stacks/{id}/releases/{number}': { to: EVERYBODY, id: 'STACK', query: '?specs=1' },
   'POST /swarmd/stacks/{id}/releases': {

@@ -1,7 +1,7 @@
 // A group is an index key under which the store lists objects, such as all tasks of a node. Groups are computed from the object alone, so
 // an index always matches its objects.
 
-import { databaseVolumesOf, taskSpecOf } from '../mounts/database-volumes.ts'
+import { isNotedVolume, taskSpecOf } from '../mounts/database-volumes.ts'
 import { heldPorts, heldVirtualIps, portKey } from '../object-facts.ts'
 import type { Node, Service, Task, Volume } from '../objects.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
@@ -40,7 +40,8 @@ export function serviceGroups(service: Service): readonly string[] {
     for (const { Target = '' } of [...(TaskTemplate?.Networks ?? []), ...Networks]) keys.add(`network/${Target}`)
     for (const { Source } of container?.Mounts ?? []) if (Source) keys.add(`mount/${Source}`)
   }
-  for (const { Source } of databaseVolumesOf(taskSpecOf(service).ContainerSpec)) keys.add(`mount/${Source}`)
+  for (const { Source } of taskSpecOf(service).ContainerSpec?.Mounts?.filter(isNotedVolume) ?? [])
+    keys.add(`mount/${Source}`)
   for (const { networkId } of heldVirtualIps(service)) keys.add(`network/${networkId}`)
   for (const { Source = '' } of [...namedVolumes(spec), ...namedVolumes(previousSpec), ...namedVolumes(ofRun)])
     keys.add(Source.includes('{{') ? VOLUME_TEMPLATES : `volume/${Source}`)

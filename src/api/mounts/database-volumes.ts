@@ -1,6 +1,7 @@
 // Outside a project, only a database server keeps the data in a `VOLUME` of its image. Docker's clients must see the spec as they have sent
 // it, so the service notes these paths beside its spec, and only its tasks list them as mounts. Pure.
 
+import { standInOf } from '../hooks/step-job.ts'
 import { SERVICE } from '../settings/services.ts'
 import { settingValue } from '../settings/setting.ts'
 import type { ContainerSpec, Labels, MountSpec, ServiceSpec, TaskSpec } from '../spec.ts'
@@ -9,10 +10,12 @@ import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { anonymousVolume } from '../volumes/project-names.ts'
 import { mountAt } from './data-mounts.ts'
 import { imageVolumeMount, unmountedVolumes } from './image-volumes.ts'
+import { isWrittenVolume, withWrittenVolume } from './written-volume.ts'
 
-interface NotedService {
+interface NotedService extends NonNullable<Parameters<typeof standInOf>[0]> {
   readonly spec: ServiceSpec
   readonly databaseVolumes?: { readonly paths: readonly string[] } | undefined
+  readonly writtenSlots?: readonly number[] | undefined
 }
 
 export function isDatabaseVolume({ VolumeOptions }: MountSpec): boolean {
@@ -50,10 +53,13 @@ export function hasOwnMount(spec: TaskSpec, path: string): boolean {
   return mount !== undefined && !isDatabaseVolume(mount)
 }
 
-/** The spec of the service's next task. */
-export function taskSpecOf({ spec, databaseVolumes }: NotedService): TaskSpec {
+/** The spec of the slot's next task. Without a slot, it has the mounts that any task may get. */
+export function taskSpecOf(service: NotedService, slot = service.writtenSlots?.[0] ?? 0): TaskSpec {
+  const { spec, databaseVolumes, writtenSlots } = service
   const { Name = '', Labels, TaskTemplate = {} } = spec
-  return databaseVolumes ? withDatabaseVolumes(TaskTemplate, Name, Labels, databaseVolumes.paths) : TaskTemplate
+  const own = databaseVolumes ? withDatabaseVolumes(TaskTemplate, Name, Labels, databaseVolumes.paths) : TaskTemplate
+  const replica = standInOf(service) ?? { serviceName: Name, slot }
+  return writtenSlots?.includes(replica.slot) ? withWrittenVolume(own, replica, Labels) : own
 }
 
 /** Adds a mount at each of these paths that has none. Returns `spec` itself if there is nothing to add. */
@@ -72,10 +78,15 @@ export function withDatabaseVolumes(
   return { ...spec, ContainerSpec: { ...container, Mounts: [...(container.Mounts ?? []), ...added] } }
 }
 
+/** Whether a service notes the mount beside its spec. */
+export function isNotedVolume(mount: MountSpec): boolean {
+  return isDatabaseVolume(mount) || isWrittenVolume(mount)
+}
+
 /** A task's spec as its service has it. */
-export function withoutDatabaseVolumes(spec: TaskSpec): TaskSpec {
-  if (!spec.ContainerSpec?.Mounts?.some(isDatabaseVolume)) return spec
+export function withoutNotedVolumes(spec: TaskSpec): TaskSpec {
+  if (!spec.ContainerSpec?.Mounts?.some(isNotedVolume)) return spec
   const { Mounts: all, ...container } = spec.ContainerSpec
-  const Mounts = all.filter((mount) => !isDatabaseVolume(mount))
+  const Mounts = all.filter((mount) => !isNotedVolume(mount))
   return { ...spec, ContainerSpec: Mounts.length > 0 ? { ...container, Mounts } : container }
 }

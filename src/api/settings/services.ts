@@ -33,6 +33,7 @@ import {
   parseOptionalNames,
 } from '../stacks/depends-on.ts'
 import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../stacks/former-hostnames.ts'
+import { MAX_WRITE_CHOICES, parseWriteChoices } from '../stacks/write-choices.ts'
 import { flag, formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
@@ -130,6 +131,18 @@ export const SERVICE = {
     format: oneOf('keep', 'drop'),
     unset: 'it does for the directory of a database server, and in a volume that `up` has made',
     role: 'deployer',
+  }),
+  writtenFiles: row({
+    label: 'io.swarmctl.written-files',
+    help: 'for a writable mount of project files: whether changes end with the task (drop), or which side wins a conflict (send, keep); `up` sets it',
+    format: formatOf(
+      `a JSON object that gives at most ${MAX_WRITE_CHOICES} paths in the container the value drop, send or keep`,
+      [],
+      parseWriteChoices,
+    ),
+    unset: 'changes are kept',
+    role: 'deployer',
+    level: LEVELS.writtenFiles,
   }),
   database: row({
     label: 'io.swarmctl.database',

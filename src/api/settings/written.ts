@@ -9,6 +9,7 @@ import {
   PROJECT_NODE_ID_LABEL,
   PROJECT_NODE_LABEL,
   PROJECT_PATH_LABEL,
+  WRITTEN_BY_LABEL,
 } from '../stacks/project-files.ts'
 import { BY_HAND_LABEL, OUTLIVES_LABEL, SHARED_WITH_LABEL, VERSION_OF_LABEL } from '../stacks/stack-plan.ts'
 import { ANY_TEXT } from './formats.ts'
@@ -76,6 +77,14 @@ export const WRITTEN: readonly Setting[] = [
     label: IMAGE_VOLUME_LABEL,
     scopes: ['volume'],
     help: 'the `VOLUME` of an image whose data the volume keeps',
+    format: ANY_TEXT,
+    role: 'deployer',
+    writer: 'swarmctl',
+  }),
+  row({
+    label: WRITTEN_BY_LABEL,
+    scopes: ['volume'],
+    help: 'the service whose changes to the mounted files of its project the volume keeps',
     format: ANY_TEXT,
     role: 'deployer',
     writer: 'swarmctl',

@@ -14,6 +14,8 @@ export const FILLED_FROM_LABEL = 'io.swarmctl.filled-from'
 export const IMAGE_VOLUME_LABEL = 'io.swarmctl.image-volume'
 /** Like `IMAGE_VOLUME_LABEL`, for a volume that the cluster has given a database server outside a project. */
 export const DATABASE_VOLUME_LABEL = 'io.swarmctl.database-volume'
+/** Label of a volume with the project files that a replica has changed: the name of its service. */
+export const WRITTEN_BY_LABEL = 'io.swarmctl.written-by'
 /** Label of a service whose project stays on one node: that node's host name when it was chosen. */
 export const PROJECT_NODE_LABEL = 'io.swarmctl.project-node'
 /** Label of such a service: that node's id, if its name has meant another node before. */

@@ -26,6 +26,7 @@ import { sharedPlacesOf } from '../tasks/shared-places.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
 import { withDatabaseMark } from './database-assignment.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
+import { keptFilesMark } from './kept-files-mark.ts'
 
 export interface AssignmentDifference {
   /** new and changed objects; a task comes after the objects that it needs */
@@ -246,7 +247,8 @@ export class AssignmentSet {
     const digest = digestOf(`task/${id} ${meta.version} ${desiredState}${marks}`)
     this.#sum = withMember(this.#sum, digest, sent?.digest)
     this.#tasks.set(id, { version: meta.version, desiredState, marks, digest, needs })
-    set.push({ kind: 'task', task: withDatabaseMark(view, { ...withHostname(open), serviceLabels, ...added }) })
+    const marked = { ...withHostname(open), serviceLabels, ...added, ...keptFilesMark(view, task) }
+    set.push({ kind: 'task', task: withDatabaseMark(view, marked) })
   }
 
   #use(view: StoreView, key: DependencyKey, set: Assigned[]): Dependency {

@@ -164,6 +164,8 @@ function parseStatus(value: unknown): StorableStatus {
     ...(status.isOnLoopback === true && { isOnLoopback: true }),
     ...(status.databaseTarget !== undefined && { databaseTarget: text(status.databaseTarget, 'databaseTarget') }),
     ...(status.databasePath !== undefined && { databasePath: text(status.databasePath, 'databasePath') }),
+    ...(status.hasWrittenFiles === true && { hasWrittenFiles: true }),
+    ...(status.unkeptWrite !== undefined && { unkeptWrite: text(status.unkeptWrite, 'unkeptWrite') }),
     ...(status.seenAfter !== undefined && { seenAfter: text(status.seenAfter, 'seenAfter') }),
     ...(status.restarts !== undefined && { restarts: parseRestarts(status.restarts) }),
     ...(restartPhase && { restartPhase }),

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { hasExited } from '../../api/convergence/slot-task.ts'
-import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
+import { withoutNotedVolumes } from '../../api/mounts/database-volumes.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { PublicPorts, Service, Task, TaskOrigin } from '../../api/objects.ts'
 import { compareTaskStates, type EndpointSpec, type Labels } from '../../api/spec.ts'
@@ -186,7 +186,7 @@ export class AwaitedPorts {
   #versionOf({ spec, specVersion, endpoint, serviceLabels }: Task) {
     const known = this.#byVersion.get(specVersion) ?? {
       isSameProgram: specsEqual(
-        withoutDatabaseVolumes(spec).ContainerSpec,
+        withoutNotedVolumes(spec).ContainerSpec,
         this.#service.spec.TaskTemplate?.ContainerSpec,
       ),
       named: this.#named(endpoint?.spec, serviceLabels),

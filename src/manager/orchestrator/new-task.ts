@@ -34,7 +34,7 @@ export function newTask(service: Service, cluster: Cluster | undefined, request:
   const { spec } = service
   const { id, slot, nodeId, desiredState, origin, startAfter = '', failures = 0 } = request
   const time = formatTime(nowMs)
-  const template = taskSpecOf(service)
+  const template = taskSpecOf(service, slot)
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
   const detail = origin.detail?.slice(0, MAX_DETAIL)
   const standsFor = standInOf(service)

@@ -157,6 +157,7 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
       spec: target,
       // `Store.apply` replaces 0 with a new version, so that earlier failures of tasks with the same spec do not count.
       specVersion: 0,
+      ...(service.writtenSlots && { failedSpecVersion: service.specVersion }),
       previousSpec: undefined,
       previousSpecVersion: undefined,
       registryAuth: loginAfterRollback(service, target, plan.storedTasks()),

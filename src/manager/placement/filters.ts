@@ -21,6 +21,7 @@ import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
 import { ownerFilter } from './owner-filter.ts'
 import { sharedBindFilter } from './shared-binds.ts'
 import { startsAfterOthers } from './slot-room.ts'
+import { writtenFilesFilter } from './written-files-filter.ts'
 
 type RoomOn = (info: NodeInfo) => Room
 
@@ -255,6 +256,7 @@ export function filtersFor(
     ingress(task),
     encryption(task, isEncrypted),
     bindSourceFilter(task),
+    writtenFilesFilter(task),
   ]
   return [ready, diskPressure, encryptionWait, ...optional.filter((filter) => filter !== undefined)]
 }

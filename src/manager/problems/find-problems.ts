@@ -38,6 +38,7 @@ import { spreadHints } from './spread-hints.ts'
 import { storeSizeProblems } from './store-size.ts'
 import { taskHints } from './task-hints.ts'
 import { twoManagersHints } from './two-managers-hints.ts'
+import { unkeptWriteProblems } from './unkept-writes.ts'
 import { releaseProblems, updateProblem } from './updates.ts'
 import { emptiedHints, problemsOfVolumes } from './volumes.ts'
 
@@ -130,7 +131,8 @@ function* evaluate(view: StoreView, services: readonly Service[], facts: Problem
   for (const { id } of services) {
     yield
     const service = view.get('service', id)
-    if (service && hasLeader) evaluated.ofServers.push(...otherServerProblems(view, service))
+    if (service && hasLeader)
+      evaluated.ofServers.push(...otherServerProblems(view, service), ...unkeptWriteProblems(view, service))
     if (service?.stopped) continue
     if (service && runsAsJob(service)) note(evaluated.ofJobs, () => jobProblem(view, service, nowMs))
     else if (service) {

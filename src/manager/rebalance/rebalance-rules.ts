@@ -64,7 +64,7 @@ export function obstacleOf(
  * because a move creates the new task from them.
  */
 export function movableTasks(view: StoreView, service: Service): readonly Task[] {
-  const [template, serviceLabels] = [taskSpecOf(service), service.spec.Labels ?? {}]
+  const serviceLabels = service.spec.Labels ?? {}
   const live = view.tasksOfService(service.id).filter(isLive)
   const slots = new Map<number, number>()
   for (const { slot } of live) slots.set(slot, (slots.get(slot) ?? 0) + 1)
@@ -72,7 +72,7 @@ export function movableTasks(view: StoreView, service: Service): readonly Task[]
     .filter((task) => isRunning(task) && !task.leaving && slots.get(task.slot) === 1 && !isHeldByData(view, task))
     .filter((task) => folderClaims(view, task).every(({ folder }) => folder.ties === 'never'))
     .filter((task) => sharedPaths(view, task).length === 0)
-    .map((task) => ({ ...task, spec: template, serviceLabels }))
+    .map((task) => ({ ...task, spec: taskSpecOf(service, task.slot), serviceLabels }))
 }
 
 /** Describes the first two mounts of local disks for a message; empty if the service has no such mounts. */

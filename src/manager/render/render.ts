@@ -2,7 +2,7 @@
 // (decode.ts and defaults.ts), so they are copied.
 
 import { followsLostNode } from '../../api/convergence/message-facts.ts'
-import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
+import { withoutNotedVolumes } from '../../api/mounts/database-volumes.ts'
 import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { pressureText } from '../../api/nodes/disk-pressure.ts'
 import { heldVirtualIps } from '../../api/object-facts.ts'
@@ -200,7 +200,7 @@ export function taskJson(stored: Task, wait?: TaskWait): TaskJson {
   // Node.js 20 takes ten times as long for a literal that begins with a spread and adds fields.
   return Object.assign(head(stored, Math.max(stored.meta.version, stored.statusVersion)), {
     Labels: {},
-    Spec: withoutDatabaseVolumes(stored.spec),
+    Spec: withoutNotedVolumes(stored.spec),
     ...(stored.serviceId === '' ? {} : { ServiceID: stored.serviceId }),
     ...(stored.slot === 0 ? {} : { Slot: stored.slot }),
     ...(stored.nodeId === '' ? {} : { NodeID: stored.nodeId }),

@@ -133,7 +133,8 @@ export class PlacementPass {
     const hasBindData = avoidsEmpty || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
     const hasFormerNode = formerNodePreference(first).length > 0
     const hasFilter = (task: Task): boolean => this.#volumes.volumeFilter(this.#view, task, []) !== undefined
-    const isBound = Boolean(first.spec.ContainerSpec?.Mounts?.length) && group.some(hasFilter)
+    // Only some replicas may have a mount for their written files.
+    const isBound = group.some((task) => task.spec.ContainerSpec?.Mounts?.length && hasFilter(task))
     if (isInPod || hasBindData || hasFormerNode || isBound) {
       const replacing = [...groupBy(tasks.filter(isLive), ({ slot }) => slot).values()]
         .filter(({ length }) => length > 1)

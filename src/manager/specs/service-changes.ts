@@ -25,6 +25,7 @@ import { hasBeenSingle } from '../tasks/empty-replicas.ts'
 import { withLiveSpecs } from '../tasks/live-specs.ts'
 import { nextLogin } from '../tasks/next-login.ts'
 import { isUnderWay } from '../tasks/update-run.ts'
+import { withWrittenSlots } from '../tasks/written-slots.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
 import { checkExternal } from './external-checks.ts'
@@ -90,7 +91,10 @@ export function creationOf(view: StoreView, service: Service): Transaction {
       `name conflicts with an existing object: service ${spec.Name} already exists`,
     )
   const routed = withRoutesChecked(view, withSchedule(view, undefined, service))
-  return [...checks, { kind: 'create', object: withInheritedVolumes(wholeView(view), routed) }]
+  return [
+    ...checks,
+    { kind: 'create', object: withWrittenSlots(wholeView(view), withInheritedVolumes(wholeView(view), routed)) },
+  ]
 }
 
 /** @throws {CodedError} if `next` refers to a missing object, or one of its ports or routes is taken */

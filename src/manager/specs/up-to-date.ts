@@ -1,6 +1,6 @@
 // Whether a task runs its service's current spec.
 
-import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
+import { withoutNotedVolumes } from '../../api/mounts/database-volumes.ts'
 import type { Task } from '../../api/objects.ts'
 import { sameProjectNode } from '../../api/projects/node-pin.ts'
 import { specsEqual } from '../../api/specs/spec-equality.ts'
@@ -18,7 +18,7 @@ export function isUpToDate(view: StoreView, task: Task): boolean {
   if (stays && !new DirtyTasks(service).has(task, view.get('node', task.nodeId))) return true
   return (
     sameProjectNode(service.spec.Labels, task.serviceLabels) &&
-    specsEqual(service.spec.TaskTemplate, withoutDatabaseVolumes(task.spec)) &&
+    specsEqual(service.spec.TaskTemplate, withoutNotedVolumes(task.spec)) &&
     specsEqual(service.spec.EndpointSpec, task.endpoint?.spec)
   )
 }

@@ -16,10 +16,13 @@ export function labelsOf(mount: Pick<DataMount, 'labels'>, volume: Volume | unde
 }
 
 /** The spec and labels that the slot's next task will have. */
-export function slotOf(service: Pick<Service, 'id' | 'spec' | 'databaseVolumes'>, slot: number): SlotSpec {
+export function slotOf(
+  service: Pick<Service, 'id' | 'spec' | 'databaseVolumes' | 'writtenSlots'>,
+  slot: number,
+): SlotSpec {
   const { id, spec } = service
   return {
-    spec: taskSpecOf(service),
+    spec: taskSpecOf(service, slot),
     serviceId: id,
     serviceName: spec.Name ?? '',
     serviceLabels: spec.Labels ?? {},

@@ -4,7 +4,7 @@
 // failed together do not restart together. The number of failures and the start time are stored with the tasks, so that a new leader
 // continues with them.
 
-import { withoutDatabaseVolumes } from '../../api/mounts/database-volumes.ts'
+import { withoutNotedVolumes } from '../../api/mounts/database-volumes.ts'
 import type { Service, Task } from '../../api/objects.ts'
 import { delayAfterMs, FAILURES_BEFORE_BACKOFF, restartSettings } from '../../api/services/restart-settings.ts'
 import { restartMaxDelayMs } from '../../api/services/service-labels.ts'
@@ -36,8 +36,7 @@ function isRetried(service: Service | undefined, task: Task): boolean {
   // The task's spec never became the previous one if its update did not succeed. A scale, which is no retry, leaves that update paused.
   if (task.specVersion > (service.previousSpecVersion ?? Infinity))
     return (
-      service.updateStatus?.State !== 'paused' &&
-      specsEqual(service.spec.TaskTemplate, withoutDatabaseVolumes(task.spec))
+      service.updateStatus?.State !== 'paused' && specsEqual(service.spec.TaskTemplate, withoutNotedVolumes(task.spec))
     )
   const { UpdateConfig: _update, RollbackConfig: _rollback, ...before } = service.previousSpec
   return specsEqual({ ...service.spec, UpdateConfig: undefined, RollbackConfig: undefined }, before)

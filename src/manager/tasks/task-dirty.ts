@@ -1,8 +1,10 @@
 // Decides whether a task is out of date, because the service's spec has changed in a relevant way since the task was created.
 
 import { sameTaskHooks } from '../../api/hooks/task-hooks.ts'
+import { withoutNotedVolumes } from '../../api/mounts/database-volumes.ts'
 import { withoutImageVolumes } from '../../api/mounts/image-volumes.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
+import { hasNewChoice } from '../../api/mounts/written-files.ts'
 import { sameHostAddresses } from '../../api/networks/publish-addresses.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { sameProjectNode } from '../../api/projects/node-pin.ts'
@@ -79,7 +81,9 @@ export function differenceOf({ spec, httpRole }: Service, task: Task): Differenc
   if (hasSocketRole(spec.Labels) !== hasSocketRole(task.serviceLabels)) return 'other'
   if (!sameHostAddresses(spec.EndpointSpec?.Ports, spec.Labels, task.serviceLabels)) return 'other'
   if (!specsEqual(spec.EndpointSpec, task.endpoint?.spec)) return 'other'
-  const [wanted, own] = [withoutImageVolumes(spec.TaskTemplate ?? {}), withoutImageVolumes(task.spec)]
+  if (hasNewChoice(spec.Labels, task.serviceLabels)) return 'other'
+  const plain = (template: TaskSpec): TaskSpec => withoutImageVolumes(withoutNotedVolumes(template))
+  const [wanted, own] = [plain(spec.TaskTemplate ?? {}), plain(task.spec)]
   if (specsEqual(wanted, own)) return sameProjectNode(spec.Labels, task.serviceLabels) ? 'none' : 'placement'
   return specsEqual(withoutPlacement(wanted), withoutPlacement(own)) ? 'placement' : 'other'
 }

@@ -50,7 +50,7 @@ export function startsFirst(view: StoreView, service: Service): boolean {
 /** Whether two tasks of one slot may have its data at once. */
 export function allowsTwoWriters(view: StoreView, service: Service): boolean {
   if (isSoleServer(view, service.spec)) return false
-  const written = dataMounts(slotOf(service, 1)).filter(({ writes }) => writes)
+  const written = dataMounts(slotOf(service, service.writtenSlots?.[0] ?? 1)).filter(({ writes }) => writes)
   if (written.length === 0) return true
   const hasOneWriter = written.some((mount) =>
     [undefined, ...view.volumesNamed(mount.name)].some(

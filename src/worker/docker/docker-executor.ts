@@ -23,6 +23,7 @@ import {
   taskFailed,
 } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
+import { TaskCopies } from '../written/task-copies.ts'
 import { proxyContainerSpec } from './caddy-admin.ts'
 import { composeContainers } from './compose-containers.ts'
 import { bindsEngineSocket, type SocketSource, usesVolumePlugin } from './container-body.ts'
@@ -32,6 +33,7 @@ import { ContainerMaker } from './container-maker.ts'
 import { ContainerProcesses, listeningPorts, socketCount } from './container-processes.ts'
 import { ContainerRequests } from './container-requests.ts'
 import { ContainerTracker } from './container-tracker.ts'
+import { copyPlaces } from './copy-places.ts'
 import { type EngineInfo, type EnginePlugin, nodeDescription } from './describe-engine.ts'
 import { isEngineError, unlessGone } from './docker-over.ts'
 import { EngineClient } from './engine-client.ts'
@@ -87,6 +89,7 @@ const CONCURRENCY = 16
 
 export class DockerExecutor implements Executor {
   readonly databases: EngineDatabases
+  readonly taskCopies: TaskCopies
   /** Plain containers (`docker run --network`) lease their networks here too, so that one sweep knows all users of a network. */
   readonly networks: NetworkLeases
   readonly #options: DockerExecutorOptions
@@ -112,7 +115,8 @@ export class DockerExecutor implements Executor {
   constructor(options: DockerExecutorOptions) {
     const { clock, log } = options
     const engine = new EngineClient(options.engine)
-    const files = new TaskFiles(options.execRoot)
+    this.taskCopies = new TaskCopies(copyPlaces(engine, options.nodeId), clock)
+    const files = new TaskFiles(options.execRoot, this.taskCopies)
     this.#options = options
     this.#engine = engine
     this.#files = files
@@ -280,6 +284,7 @@ export class DockerExecutor implements Executor {
     const { containerId, taskId } = container
     const started = this.#tracker.starting(containerId)
     try {
+      await this.#files.refresh(taskId)
       await requireRealPaths(this.#realPaths.get(taskId))
       await this.#requests.start(container)
       const [now] = await Promise.all([

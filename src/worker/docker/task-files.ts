@@ -6,13 +6,17 @@ import { existsSync } from 'node:fs'
 import { chmod, chown, mkdir, readdir, readFile, rename, rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { keptMounts, writeChoices } from '../../api/mounts/written-files.ts'
+import { writtenVolumeLabels } from '../../api/mounts/written-volume.ts'
 import { expandText, templateContext } from '../../api/services/task-template.ts'
 import type { ContainerSpec, Driver, FileTarget, SecretReference } from '../../api/spec.ts'
 import { variableOf, variableValue, variableValueProblem } from '../../api/specs/secret-variables.ts'
 import { decodePack } from '../../api/stacks/file-pack.ts'
 import { packedMounts, packedMountsProblem, packedTargetOf } from '../../api/stacks/project-files.ts'
-import { errorMessage, unlessMissing } from '../../lib/errors.ts'
+import type { AssignedTask } from '../../api/worker-task.ts'
+import { errorCode, errorMessage, unlessMissing } from '../../lib/errors.ts'
 import { type ResolvedTask, taskFailed } from '../executor.ts'
+import type { TaskCopies } from '../written/task-copies.ts'
 import type { FileMount } from './container-body.ts'
 import type { EngineSecurity } from './describe-engine.ts'
 import { payloadFunctions } from './expand-spec.ts'
@@ -30,10 +34,15 @@ const run = promisify(execFile)
 
 export class TaskFiles {
   readonly #root: string
+  readonly #copies: Pick<TaskCopies, 'place' | 'refresh' | 'remove' | 'sweep'> | undefined
   #ready: Promise<void> | undefined
 
-  /** @param execRoot directory for runtime state; the engine must see it at the same path */
-  constructor(execRoot: string) {
+  /**
+   * @param execRoot directory for runtime state; the engine must see it at the same path
+   * @param copies has the project files whose changes outlive a task, on the disk
+   */
+  constructor(execRoot: string, copies?: TaskCopies) {
+    this.#copies = copies
     this.#root = join(execRoot, 'task-files')
   }
 
@@ -63,7 +72,7 @@ export class TaskFiles {
     }
     const mounts = [
       ...files.map(({ target }, index) => ({ source: join(directory, String(index)), target })),
-      ...(await writeProjectFiles(join(directory, UNPACKED), resolved, expanded, { rootUid, rootGid })),
+      ...(await writeProjectFiles(join(directory, UNPACKED), resolved, expanded, { rootUid, rootGid }, this.#copies)),
     ]
     await this.store(resolved.task.id, MOUNTS, mounts)
     return mounts
@@ -103,18 +112,26 @@ export class TaskFiles {
     return path.startsWith(`${this.#root}/`) && !existsSync(path)
   }
 
+  /** Call this before each start: the task's predecessor may have changed its project files since `write`. */
+  async refresh(taskId: string): Promise<void> {
+    await this.#copies?.refresh(taskId).catch(failUnlessEngine)
+  }
+
   async remove(taskId: string): Promise<void> {
     await dropUnpacked(this.pathOf(taskId, UNPACKED))
     await rm(join(this.#root, taskId), { recursive: true, force: true })
+    await this.#copies?.remove(taskId)
   }
 
   async sweep(exists: (taskId: string) => boolean): Promise<void> {
     for (const taskId of await readdir(this.#root).catch(() => [])) if (!exists(taskId)) await this.remove(taskId)
+    await this.#copies?.sweep(exists)
   }
 
   /** Unmounts the file system when the node leaves the cluster. Succeeds if it is not mounted. */
   async unmount(): Promise<void> {
     this.#ready = undefined
+    await this.#copies?.sweep(() => false).catch(() => {}) // the engine may be gone
     for (const taskId of await readdir(this.#root).catch(() => [])) await dropUnpacked(this.pathOf(taskId, UNPACKED))
     await run('umount', [this.#root]).catch(() => {}) // the directory may be no mount point, or may not exist
     await rm(this.#root, { recursive: true, force: true })
@@ -160,20 +177,53 @@ async function writeProjectFiles(
   resolved: ResolvedTask,
   spec: ContainerSpec,
   root: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
+  copies: Pick<TaskCopies, 'place'> | undefined,
 ): Promise<readonly FileMount[]> {
   const mounts = packedMounts(spec)
   if (mounts.length === 0) return []
   const problem = packedMountsProblem(spec)
   if (problem !== undefined) throw taskFailed(problem)
-  const packs = mounts.map(({ references }) => references.map((one) => secretContent(resolved, spec, one)))
+  const parts = mounts.map(({ references }) => references.map((one) => secretContent(resolved, spec, one)))
+  const { id, keptFiles, serviceName, serviceLabels, specVersion }: AssignedTask = resolved.task
   try {
-    const entries = packs.map((parts) => decodePack(Buffer.concat(parts)))
-    const sources = await unpackFiles(folder, entries, root)
-    return mounts.map(({ path, isReadOnly }, at) => ({ source: sources[at]!, target: path, isWritable: !isReadOnly }))
+    const packs = mounts.map(({ path: target, isReadOnly }, at) => {
+      const entries = decodePack(Buffer.concat(parts[at]!))
+      return { target, isWritable: !isReadOnly, entries }
+    })
+    const kept = packs.filter(({ target }) => keptMounts(spec, serviceLabels).some(({ path }) => path === target))
+    const onDisk =
+      keptFiles &&
+      (await copies?.place(id, {
+        ...{ ...keptFiles, ...root, specVersion, labels: writtenVolumeLabels(serviceName, serviceLabels) },
+        mounts: kept.map(({ target, entries }) => ({
+          target,
+          entries,
+          choice: writeChoices(serviceLabels).get(target),
+        })),
+      }))
+    const rest = packs.filter((pack) => !onDisk || !kept.includes(pack))
+    const inMemory =
+      rest.length > 0
+        ? await unpackFiles(
+            folder,
+            rest.map(({ entries }) => entries),
+            root,
+          )
+        : []
+    return packs.map((pack) => {
+      const source = inMemory[rest.indexOf(pack)] ?? onDisk![kept.indexOf(pack)]!
+      return { source, target: pack.target, isWritable: pack.isWritable }
+    })
   } catch (error) {
     await dropUnpacked(folder)
-    throw taskFailed(`could not unpack the project's files: ${errorMessage(error)}`, error)
+    return failUnlessEngine(error)
   }
+}
+
+/** A step is tried again when the engine is back. */
+function failUnlessEngine(error: unknown): never {
+  if (errorCode(error) === 'ENGINE_UNAVAILABLE') throw error
+  throw taskFailed(`could not unpack the project's files: ${errorMessage(error)}`, error)
 }
 
 interface TaskFile {

@@ -25,7 +25,7 @@ export interface CommandParts {
   readonly disks?: Pick<FolderDisks, 'findAbsent' | 'forget' | 'look' | 'writers'> | undefined
   readonly images?: NodeImages | undefined
   readonly backups?: NodeBackups | undefined
-  readonly executor?: Pick<Executor, 'fetchImage'> | undefined
+  readonly executor?: Pick<Executor, 'fetchImage' | 'taskCopies'> | undefined
   readonly links?: NodeLinks | undefined
   readonly clock: Clock
 }
@@ -66,7 +66,7 @@ export async function serveCommand(
   await scope.close()
 }
 
-function apply(
+async function apply(
   { volumes, disks, images, backups, executor, links }: CommandParts,
   command: NodeCommand,
   tunnel: Tunnel,
@@ -75,7 +75,9 @@ function apply(
 ): Promise<unknown> {
   if (command.kind === 'link') return known(links).keep(command, tunnel, signal)
   if (command.kind === 'fetch-image') return fetchImage(known(executor), command, signal)
+  if (command.kind === 'written-files') return known(executor?.taskCopies).list(command.volumes)
   if (isImageCommand(command)) return known(images)(command, bytes, signal)
+  if (command.kind === 'store-volumes') await executor?.taskCopies?.flush()
   if (isBackupCommand(command)) return applyBackupCommand(known(backups), command, tunnel, signal)
   if (command.kind === 'remove' && isFolder(command.name)) return known(disks).forget(command.name)
   if (command.kind === 'list' && command.history && disks)

@@ -68,6 +68,8 @@ export class StatusReporter {
         : entry.status.container,
       ports: known?.state === 'running' ? known.ports : [],
       ...(task.httpRole === 'backend' && known?.exposedPorts && { exposedPorts: known.exposedPorts }),
+      ...(entry.status.hasWrittenFiles && { hasWrittenFiles: true }),
+      ...(entry.status.unkeptWrite && { unkeptWrite: entry.status.unkeptWrite }),
       ...(entry.status.restarts && { restarts: entry.status.restarts }),
       ...(entry.status.resumedAt && { resumedAt: entry.status.resumedAt }),
       ...(entry.killedAfterMs && isTerminal(step.state) && { killedAfterMs: entry.killedAfterMs }),

@@ -33,6 +33,7 @@ import { containerRuns, desiredOf, lastSeen, NO_STATUS, newEntry, type TaskEntry
 import { WaitReporter } from './wait-reporter.ts'
 import { Waiters } from './waiters.ts'
 import { type LastKnown, mayComplete } from './without-engine.ts'
+import { WriteWatch } from './write-watch.ts'
 import { WriterGuard } from './writer-guard.ts'
 
 export interface TaskManagerOptions {
@@ -89,6 +90,7 @@ export class TaskManager implements ContainerWatcher {
   readonly #drains: Drains
   readonly #joiners: Joiners
   readonly #writers: WriterGuard
+  readonly #writes: WriteWatch
   readonly #disks: DiskGuard | undefined
   readonly #runner: StepRunner
   readonly #waits: WaitReporter
@@ -109,6 +111,7 @@ export class TaskManager implements ContainerWatcher {
       step: (entry) => this.#step(entry),
     })
     this.#disks = options.disks && new DiskGuard({ ...shared, disks: options.disks, scope: this.#scope })
+    this.#writes = new WriteWatch(shared)
     this.#waits = new WaitReporter(shared)
     this.#runner = new StepRunner({
       ...shared,
@@ -137,6 +140,7 @@ export class TaskManager implements ContainerWatcher {
       entry.delay?.cancel()
       entry.ports?.close()
       entry.server?.close()
+      this.#writes.close(entry)
       entry.performing?.abort.abort()
     }
     await this.#scope.close()
@@ -434,7 +438,7 @@ export class TaskManager implements ContainerWatcher {
       this.#watchPorts(entry)
       this.#writers.watchServer(entry)
       const step = this.#decide(entry)
-      if (this.#writers.holdsBackEnd(entry, step)) return
+      if (this.#writes.holdsBack(entry, step) || this.#writers.holdsBackEnd(entry, step)) return
       if ((beginsWriting(entry, step) && this.#writers.awaitsWriter(entry)) || this.#joiners.holdsBack(entry, step)) {
         this.#heldBack.add(entry)
         return
@@ -451,6 +455,7 @@ export class TaskManager implements ContainerWatcher {
           break
         case 'forget':
           this.#entries.delete(entry.taskId)
+          this.#writes.close(entry)
           this.#joiners.forget(entry)
           this.#writers.forget(entry)
           this.#options.onEnded?.()

@@ -181,7 +181,9 @@ function isNamedBy(given: string, { name, path }: MountedPath): boolean {
 }
 
 function requireDataPaths({ flags, change: { paths } }: DataSite): void {
-  const folders = paths.filter(({ path, volume, folder }) => volume?.folder === path || folder)
+  const folders = paths.filter(
+    ({ path, volume, folder, writes }) => volume?.folder === path || folder || writes === 'kept',
+  )
   for (const given of flags.list('send')) {
     if (folders.some((path) => isNamedBy(given, path))) continue
     const names = folders.map(({ name }) => printable(name)).join(', ') || 'none'

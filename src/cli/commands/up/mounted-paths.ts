@@ -47,6 +47,8 @@ export interface PathUse {
 export interface MountedPath extends Verdict, Omit<Source, 'isLocal'> {
   /** whether the user has set the kind */
   readonly isChosen: boolean
+  /** For writable files, on a cluster that can keep what tasks write to them: whether it does. */
+  readonly writes?: 'kept' | 'dropped'
   /** For data: the volume, without the stack's name. It is that of a folder around the path, if that folder is data too. */
   readonly volume?: PathVolume
   /** For data, in place of `volume`: the folder of a node that the tasks bind. */

@@ -80,6 +80,7 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
   if (!volume) {
     if (found === 'nothing') return 'an empty folder'
     const isWritable = uses.some(({ mount }) => !mount.read_only)
+    if (path.writes === 'kept') return 'copied to each task; what a running replica changes is kept'
     return `copied to each task${isWritable ? '; changes there are lost with the task' : ''}`
   }
   const name = scopedName(stack, volume.name)

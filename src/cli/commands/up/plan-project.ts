@@ -49,6 +49,7 @@ import { withReadableRouteFiles } from './route-files.ts'
 import { orphans, orphanWarnings, serviceKeyOf, withDependencies, withScale } from './selection.ts'
 import { unhealthyWarnings } from './unhealthy-containers.ts'
 import { volumeMounts } from './volume-origins.ts'
+import { withDeployedChoices, withWriteFates } from './written-files.ts'
 
 /** What the commands of `swarmctl compose` ask for beyond the flags of `up`. */
 export interface ProjectChoice {
@@ -191,6 +192,7 @@ export async function planProject(
     withOptionalServices(given, stack, model, selectedKeys(stack, model, { ...choice, extent: 'both' })),
     selected.some((key) => model.services.get(key)?.build),
   )
+  const paths = await withWriteFates(client, loaded.paths)
   const prepared = await prepareStack(context, client, flags, {
     stack,
     only: isWhole ? [] : selected,
@@ -215,7 +217,7 @@ export async function planProject(
     complete: (desired) => {
       const placed = onNode(withDeployedImages(desired, builds.unbuilt, current), node.pin)
       const packed = withProjectFiles(
-        placed,
+        withDeployedChoices(stack, placed, paths, current),
         { stack, root: settings.directory },
         travellingMounts(stack, loaded.paths),
       )
@@ -259,7 +261,7 @@ export async function planProject(
   if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
   const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, movedIn, exposed }
-  const { paths, composeNetworks } = loaded
+  const { composeNetworks } = loaded
   return { ...facts, project, flags, paths, prepared, pulled, containerNames, composeNetworks, skipped: builds.skipped }
 }
 

@@ -16,7 +16,7 @@ export const dataFlags: readonly Flag[] = [
   {
     name: 'send',
     type: listType,
-    help: 'Send the changes in this data folder to its volume, and keep what they replace',
+    help: 'Send the changes in this mounted path over what its services have, and keep what they replace',
   },
   {
     name: 'take-volumes',

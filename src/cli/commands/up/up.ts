@@ -42,6 +42,7 @@ import { buildMode } from './project-builds.ts'
 import { sharedFolderWarnings } from './shared-folders.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 import { vpnWarnings } from './vpn-warnings.ts'
+import { withSettledWrites } from './written-files.ts'
 
 export async function up(context: Context, given: Flags, services: readonly string[]): Promise<void> {
   releaseFlags(given)
@@ -109,7 +110,7 @@ async function deploy(
   context: Context,
   planned: PlannedProject,
   last: LastWarnings,
-  finish = (desired: DesiredStack): DesiredStack => desired,
+  finish?: (desired: DesiredStack) => DesiredStack,
 ): Promise<Prepared> {
   const { flags, current, nodes, prepared: first } = planned
   const client = await context.client()
@@ -128,7 +129,11 @@ async function deploy(
   const data = await planData(site)
   const guard = await planGuard(context, planned)
   const images = await withKeptImages(context, planned, complete, data)
-  const prepared = await replanned(client, { ...first, warnings: images.warnings }, finish(images.desired))
+  // The service of a `compose run` replaces no replica's files.
+  const finished =
+    finish?.(images.desired) ??
+    (await withSettledWrites(context, images.desired, { ...change, flags, plan: first.plan }))
+  const prepared = await replanned(client, { ...first, warnings: images.warnings }, finished)
   const ports = await planPorts(client, planned, prepared.desired)
   context.stdout.write(
     context.pasteable(data.text + ports.text + images.text + renamingsText(prepared.plan) + guard.text),

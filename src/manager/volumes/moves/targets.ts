@@ -2,6 +2,7 @@
 
 import { awaitsMove } from '../../../api/kinds/groups.ts'
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { taskSpecOf } from '../../../api/mounts/database-volumes.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import { VOLUMES_LABEL } from '../../../api/volumes/labels.ts'
@@ -188,11 +189,11 @@ function futureTasks(
   return [...new Set(users.map(({ service }) => service))].flatMap((service) => {
     const slots = new Set(users.filter((user) => user.service === service).map(({ slot }) => slot))
     const live = [...slots].flatMap((slot) => newest(view.tasksOfSlot(service.id, slot).filter(isLive)) ?? [])
-    const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service.spec
-    if (live.length > 0) return live.map((task) => ({ ...task, spec, serviceLabels }))
+    const { Labels: serviceLabels = {} } = service.spec
+    if (live.length > 0) return live.map((task) => ({ ...task, spec: taskSpecOf(service, task.slot), serviceLabels }))
     const request: NewTask = {
       id: service.id,
-      slot: 1,
+      slot: service.writtenSlots?.find((slot) => slots.has(slot)) ?? 1,
       nodeId: '',
       desiredState: 'running',
       origin: { kind: 'replica' },

@@ -214,7 +214,7 @@ function concernedNodes(view: StoreView, { old, new: next }: StoreEvent): readon
   }
   if (next?.kind === 'task' && old?.kind === 'task' && next.nodeId) {
     const [had, has] = [old, next].map(({ spec }) => imageVolumePaths(spec.ContainerSpec).join())
-    if (had !== has) return [next.nodeId]
+    if (had !== has || old.status.hasWrittenFiles !== next.status.hasWrittenFiles) return [next.nodeId]
   }
   if (next?.kind === 'task' && old?.kind === 'task' && next.nodeId && old.status.state !== next.status.state) {
     const isPrepared = compareTaskStates(next.status.state, 'ready') >= 0

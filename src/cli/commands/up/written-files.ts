@@ -1,0 +1,176 @@
+// What `up` does about mounted files that tasks have changed (api/mounts/written-files.ts): it refuses another version of such a file until
+// the user has chosen one, and hands that choice to the nodes in a label.
+
+import { resolve } from 'node:path'
+import { LEVELS } from '../../../api/feature-levels.ts'
+import {
+  contentDigest,
+  keptMounts,
+  type WrittenFile,
+  type WrittenFilesJson,
+  writeChoices,
+} from '../../../api/mounts/written-files.ts'
+import { writerOf } from '../../../api/mounts/written-volume.ts'
+import { hasJobMode } from '../../../api/object-facts.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
+import type { ServiceSpec } from '../../../api/spec.ts'
+import { decodePack } from '../../../api/stacks/file-pack.ts'
+import type { PackedMount } from '../../../api/stacks/project-files.ts'
+import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
+import type { WriteChoice } from '../../../api/stacks/write-choices.ts'
+import { compareText } from '../../../lib/text/compare-text.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
+import type { Context } from '../../command.ts'
+import { scopedName } from '../../compose/names.ts'
+import type { ApiClient } from '../../docker/client.ts'
+import { featureLevel } from '../../docker/feature-level.ts'
+import { CliError } from '../../line/cli-error.ts'
+import type { Flags } from '../../line/flags.ts'
+import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
+import type { MountedPath } from './mounted-paths.ts'
+import { upCommandText } from './up-command.ts'
+
+export interface WrittenSite {
+  readonly stack: string
+  readonly paths: readonly MountedPath[]
+  readonly current: readonly ServiceSpec[]
+  readonly flags: Flags
+  /** of the services with their deployed choices */
+  readonly plan: StackPlan
+}
+
+interface KeptMount extends PackedMount {
+  readonly spec: ServiceSpec
+  readonly mounted: MountedPath
+}
+
+const NAMED_FILES = 5
+
+/** Says of each writable path with files what becomes of changes to it. A cluster of 0.9.0 keeps none, and knows no label for that. */
+export async function withWriteFates(
+  client: ApiClient,
+  paths: readonly MountedPath[],
+): Promise<readonly MountedPath[]> {
+  const isWritable = ({ kind, uses }: MountedPath): boolean =>
+    kind === 'files' && uses.some(({ mount }) => !mount.read_only)
+  if (!paths.some(isWritable) || (await featureLevel(client)) < LEVELS.writtenFiles) return paths
+  return paths.map((path) => (isWritable(path) ? { ...path, writes: path.isChosen ? 'dropped' : 'kept' } : path))
+}
+
+/** Labels the mounts whose changes are dropped. An earlier choice stays, because a task may not have carried it out yet. */
+export function withDeployedChoices(
+  stack: string,
+  desired: DesiredStack,
+  paths: readonly MountedPath[],
+  current: readonly ServiceSpec[],
+): DesiredStack {
+  return withSpecs(desired, (spec) => {
+    const deployed = writeChoices(current.find(({ Name }) => Name === spec.Name)?.Labels)
+    const choices = paths.flatMap((path) =>
+      targetsOf(stack, path, spec).map((target) => {
+        const chosen = deployed.get(target) === 'drop' ? undefined : deployed.get(target)
+        return [target, path.writes === 'dropped' ? 'drop' : chosen] as const
+      }),
+    )
+    return withChoices(spec, new Map(choices))
+  })
+}
+
+/** @throws {CliError} if the user has to choose between a written file and the project's */
+export async function withSettledWrites(
+  context: Context,
+  desired: DesiredStack,
+  site: WrittenSite,
+): Promise<DesiredStack> {
+  const { stack, paths, flags } = site
+  const mounts = desired.services.flatMap(({ Spec: spec, Secrets }) =>
+    keptMounts({ Secrets }, spec.Labels).flatMap((mount): readonly KeptMount[] => {
+      const mounted = paths.find((path) => targetsOf(stack, path, spec).includes(mount.path))
+      return mounted && !hasJobMode(spec) ? [{ ...mount, spec, mounted }] : []
+    }),
+  )
+  if (mounts.length === 0) return desired
+  const client = await context.client()
+  const written = await client.json<WrittenFilesJson>(
+    'GET',
+    `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`,
+  )
+  const isEdited = (mount: KeptMount): boolean => bringsNewPack(site, mount)
+  if (written.SilentNodes.length > 0 && mounts.some(isEdited))
+    context.stderr.write(
+      `${printable(written.SilentNodes.join(', '))} did not say which mounted files its tasks have changed. Those stay as they are, and the next up asks\n`,
+    )
+  const refusals: string[] = []
+  const choices = new Map<KeptMount, WriteChoice | undefined>()
+  for (const mount of mounts) {
+    const { name, path } = mount.mounted
+    const sends = flags.list('send').some((given) => given === name || resolve(given) === path)
+    const keeps = flags.list('use-volume').some((volume) => writerOf(volume)?.serviceName === mount.spec.Name)
+    const conflicts = conflictsOf(desired, mount, written.Files, sends)
+    const earlier = isEdited(mount) ? undefined : writeChoices(mount.spec.Labels).get(mount.path)
+    const choice = conflicts.length === 0 ? earlier : sends ? 'send' : keeps ? 'keep' : earlier
+    if (conflicts.length > 0 && !choice) refusals.push(conflictText(mount, conflicts))
+    if (sends && conflicts.length === 0 && !isEdited(mount))
+      context.stderr.write(`--send: ${printable(name)} has no edits, so ${mount.spec.Name} keeps what it has written\n`)
+    choices.set(mount, choice)
+  }
+  if (refusals.length > 0) throw new CliError(`${refusals.join('\n\n')}\n\nNothing was changed.`)
+  return withSpecs(desired, (spec) => {
+    const own = [...choices]
+      .filter(([mount]) => mount.spec === spec)
+      .map(([{ path }, choice]) => [path, choice] as const)
+    return withChoices(spec, new Map([...writeChoices(spec.Labels), ...own]))
+  })
+}
+
+function bringsNewPack({ current, plan }: WrittenSite, { spec, references }: KeptMount): boolean {
+  const deployed = current.find(({ Name }) => Name === spec.Name)?.TaskTemplate?.ContainerSpec?.Secrets ?? []
+  return plan.Actions.some(
+    ({ Base, Name }) =>
+      references.some(({ SecretName }) => SecretName === Base) &&
+      !deployed.some(({ SecretName }) => SecretName === Name),
+  )
+}
+
+function targetsOf(stack: string, { uses, writes }: MountedPath, { Name }: ServiceSpec): readonly string[] {
+  return (writes ? uses : []).flatMap(({ service, mount: { read_only, target = '' } }) =>
+    !read_only && scopedName(stack, service) === Name ? target : [],
+  )
+}
+
+function withChoices(spec: ServiceSpec, choices: ReadonlyMap<string, WriteChoice | undefined>): ServiceSpec {
+  const { [SERVICE.writtenFiles.label]: before, ...Labels } = spec.Labels ?? {}
+  const made = [...choices].filter(([, choice]) => choice).sort(([a], [b]) => compareText(a, b))
+  if (made.length === 0) return before === undefined ? spec : { ...spec, Labels }
+  return { ...spec, Labels: { ...Labels, [SERVICE.writtenFiles.label]: JSON.stringify(Object.fromEntries(made)) } }
+}
+
+/** @param sends The user may take back an earlier choice for the written file. */
+function conflictsOf(
+  { secrets }: DesiredStack,
+  { spec, path, references }: KeptMount,
+  all: readonly WrittenFile[],
+  sends: boolean,
+): readonly WrittenFile[] {
+  const own = all.filter(({ Volume, Target }) => Target === path && writerOf(Volume)?.serviceName === spec.Name)
+  if (own.length === 0) return []
+  const parts = references.map(({ SecretName }) => secrets.find(({ Name }) => Name === SecretName)?.Data ?? '')
+  const pack = decodePack(Buffer.concat(parts.map((part) => Buffer.from(part, 'base64'))))
+  const entries = new Map(pack.map((entry) => [entry.path, entry]))
+  return own.filter(
+    ({ Path, Agreed }) => !(sends ? Agreed.slice(0, 1) : Agreed).includes(contentDigest(entries.get(Path))),
+  )
+}
+
+function conflictText({ spec, mounted: { name } }: KeptMount, conflicts: readonly WrittenFile[]): string {
+  const files = new Set(conflicts.map(({ Path }) => (Path === '' ? name : `${name}/${Path}`)))
+  const [volume = ''] = conflicts.map(({ Volume }) => Volume).sort(compareText)
+  return [
+    `${spec.Name} has changed ${someOf([...files].sort(compareText), NAMED_FILES)} while it ran, and the project now brings another version.`,
+    `To replace what it has written with the project's version, run: ${upCommandText(['--send', name], [])}`,
+    `To continue with what it has written, run: ${upCommandText(['--use-volume', volume], [])}`,
+  ]
+    .map((line) => printable(line))
+    .join('\n')
+}
