@@ -62,6 +62,7 @@ const OF_SERVICES: Cases = {
   'a task goes only to the node with its bind source': { name: 'bind source on one node' },
   'any writer stays with its folder, and waits for it in a drain': { name: 'data in a bind mount' },
   'a bind mount with the same contents everywhere ties nothing': { name: 'same contents in a bind mount' },
+  'a first write to a mounted file follows a drain': { name: 'written file', replicas: 2 },
   'a database has one server through an update, docker start and a rescue': {
     name: 'second database server',
     order: 'start-first',
@@ -139,6 +140,9 @@ const OF_STACKS: Cases = {
 
 /** Second variants, and what needs much virtual time. */
 const OF_THE_SOAK: Cases = {
+  'a first write to a mounted file outlives a crash': { name: 'written file', replicas: 4 },
+  'and a start-first update': { name: 'written file', replicas: 1, order: 'start-first' },
+  'and the removal of its service': { name: 'written file', replicas: 3 },
   'a version that never listens fails a start-first update': { name: 'closed port', order: 'start-first', replicas: 1 },
   'also as the only replica of a stop-first one, and is rolled back': {
     name: 'closed port',

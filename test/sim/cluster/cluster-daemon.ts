@@ -17,11 +17,11 @@ import { Agent, type ClusterMessage } from '../../../src/worker/agent.ts'
 import type { NodeBackups } from '../../../src/worker/backups/node-backups.ts'
 import type { WitnessHost } from '../../../src/worker/shutdown/planned-stop.ts'
 import type { SealedFiles } from '../../../src/worker/storage/sealed-store.ts'
-import type { NodeVolumes } from '../../../src/worker/volumes/node-volumes.ts'
 import type { SimulatedDataPlane } from '../machine/simulated-data-plane.ts'
 import type { SimulatedEngine } from '../machine/simulated-engine.ts'
 import { SimulatedExecutor } from '../machine/simulated-executor.ts'
 import type { SimulatedPlainContainers } from '../machine/simulated-plain-containers.ts'
+import type { SimulatedVolumes } from '../machine/simulated-volumes.ts'
 import type { SimulatedDisk } from '../world/disk.ts'
 import type { SimulatedNetwork } from '../world/network.ts'
 import { type Certificate, type CertifiedPeer, isWanted, tlsInfoOf, verifies } from './cluster-certificate.ts'
@@ -52,7 +52,7 @@ export interface DaemonOptions {
   readonly engine: SimulatedEngine
   readonly dataPlane: SimulatedDataPlane
   readonly witness: WitnessHost
-  readonly volumes: NodeVolumes
+  readonly volumes: SimulatedVolumes
   readonly backups: NodeBackups
   readonly peerSockets: PeerSockets
   readonly raftDisk: SimulatedDisk
@@ -93,7 +93,7 @@ export class Daemon {
     this.#agent = new Agent({
       nodeId: files.nodeId,
       dialer: this.#dialer,
-      executor: new SimulatedExecutor({ engine, clock }),
+      executor: new SimulatedExecutor({ engine, clock, taskCopies: options.volumes.taskCopies }),
       dataPlane,
       witness: options.witness,
       volumes: options.volumes,

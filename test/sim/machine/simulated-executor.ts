@@ -24,12 +24,14 @@ import {
 import { aTask } from '../../support/objects.ts'
 import { simulatedDatabases, withVolumesOfImage } from './simulated-databases.ts'
 import { type Behaviour, engineDown, type SimulatedEngine } from './simulated-engine.ts'
+import type { SimulatedTaskCopies } from './simulated-task-copies.ts'
 
 const DEFAULT_MS = { pull: 20, create: 15, start: 60 }
 const RECONNECT_MS = 100
 
 export class SimulatedExecutor implements Executor {
   readonly databases: Databases
+  readonly taskCopies?: SimulatedTaskCopies
   readonly #engine: SimulatedEngine
   readonly #clock: Clock
   /** ids of tasks that have files on the machine */
@@ -40,7 +42,12 @@ export class SimulatedExecutor implements Executor {
   #waiting: ContainerWatcher | undefined
   #watcher: ContainerWatcher | undefined
 
-  constructor(options: { readonly engine: SimulatedEngine; readonly clock: Clock }) {
+  constructor(options: {
+    readonly engine: SimulatedEngine
+    readonly clock: Clock
+    readonly taskCopies?: SimulatedTaskCopies
+  }) {
+    if (options.taskCopies) this.taskCopies = options.taskCopies
     this.#engine = options.engine
     this.#clock = options.clock
     this.databases = simulatedDatabases(options.engine)

@@ -36,6 +36,7 @@ import {
 import { PauseReaders } from '../../../src/worker/volumes/pause-readers.ts'
 import { engineDown, type SimulatedEngine } from './simulated-engine.ts'
 import type { SimulatedFolders } from './simulated-folders.ts'
+import { SimulatedTaskCopies } from './simulated-task-copies.ts'
 
 export interface Write {
   /** the same in all volumes that the container wrote to at that moment */
@@ -73,6 +74,7 @@ const TRANSFER_MS = 1_500
 export class SimulatedVolumes implements NodeVolumes {
   readonly volumes = new Map<string, Stored>()
   readonly running = new Map<string, Task>()
+  readonly taskCopies = new SimulatedTaskCopies(this)
   isDiskFull = false
   /** names of the volumes whose last changes take longer to send than any pause */
   readonly tooLarge = new Set<string>()
@@ -160,6 +162,12 @@ export class SimulatedVolumes implements NodeVolumes {
     if (this.volumes.get(name)?.writes.length) throw new CodedError('CONFLICT', `the volume ${name} has data already`)
     const writes = [{ id: this.#random.id(), name, wallMs: this.#clock.wallMs() }]
     this.volumes.set(name, { stamp: this.#random.id(), labels, writes })
+  }
+
+  /** The worker itself writes to a volume, and creates it if it is missing. */
+  append(name: string, labels: Labels, id: string): void {
+    if (!this.volumes.has(name)) this.volumes.set(name, { stamp: this.#random.id(), labels, writes: [] })
+    this.volumes.get(name)!.writes.push({ id, name, wallMs: this.#clock.wallMs() })
   }
 
   /** Reads the volumes for a backup, while their writers are paused. */

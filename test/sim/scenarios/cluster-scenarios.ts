@@ -22,6 +22,7 @@ import { SERVER_SCENARIOS } from './scenario-servers.ts'
 import { SERVICE_SCENARIOS } from './scenario-services.ts'
 import { Stage, type StageOptions } from './scenario-stage.ts'
 import { STOP_SCENARIOS } from './scenario-stops.ts'
+import { WRITTEN_FILE_SCENARIOS } from './scenario-written-files.ts'
 
 const WITHOUT_RELEASES = {
   ...SERVICE_SCENARIOS,
@@ -32,6 +33,7 @@ const WITHOUT_RELEASES = {
   ...BIND_SCENARIOS,
   ...LISTENING_SCENARIOS,
   ...SERVER_SCENARIOS,
+  ...WRITTEN_FILE_SCENARIOS,
   ...HOSTNAME_SCENARIOS,
   ...COMPOSE_SCENARIOS,
   ...PORT_SCENARIOS,

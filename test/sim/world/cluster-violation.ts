@@ -25,6 +25,7 @@ export type ClusterProperty =
   | 'every wait has a name'
   | 'placement'
   | 'a replica runs only on its data'
+  | 'a replica keeps what it has written to its files'
   | 'one database server at a time'
   | 'a replica with data keeps its host name'
   | 'a replica has one log for each version'
