@@ -124,6 +124,21 @@ t.test('containers have the options in the file, and Docker’s own clients pres
   t.match(stdout, '"Addr":"10.46.0.46/24"', 'its own address stays')
 })
 
+t.test('what a running task writes to a mounted file outlives it, and up does not overwrite it', async (t) => {
+  const file = join(folder, 'written.yml')
+  const app = `{image: busybox, pull_policy: never, stop_signal: SIGKILL, volumes: ["./users:/users"], ${BRIEF}}`
+  writeFileSync(file, `services: {app: ${app}}`)
+  writeFileSync(join(folder, 'users'), 'ann\n')
+  const project = ['-p', 'written', '-f', file]
+  t.teardown(() => swarmctl('down', '--volumes', ...project))
+  await swarmctl('up', ...project)
+  await swarmctl('exec', 'written_app', '--', 'sh', '-c', 'echo bob >> /users')
+  writeFileSync(join(folder, 'users'), 'zed\n')
+  t.match(await swarmctl('up', ...project), { code: 1, stderr: /written_app has changed \.\/users/ })
+  t.match(await swarmctl('up', '--use-volume', 'written_app.written.1', ...project), { code: 0 })
+  t.match(await swarmctl('exec', 'written_app', '--', 'cat', '/users'), { stdout: /^ann\s+bob\s*$/ })
+})
+
 soakTest('options with access to the host need the cluster’s permission', async (t) => {
   const refused = await deploy(POWERFUL, 'powerful', '-d', '--strict')
   t.not(refused.code, 0)

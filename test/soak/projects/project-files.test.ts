@@ -19,6 +19,8 @@ t.teardown(() => rmSync(root, { recursive: true }))
 for (const host of cluster.lab.hosts) await shell(host, `mount -t tmpfs hidden ${root}`)
 
 const SLEEPER = 'image: busybox, pull_policy: never, stop_signal: SIGKILL, user: "1000:1001"'
+/** Changes to this file end with the task, and reach no disk. */
+const AS_FILES = 'x-swarmctl: { mounts: { ./level.conf: files } }'
 const on = (node: string): string => `deploy: { placement: { constraints: [node.hostname==${node}] } }`
 
 function save(path: string, content: string | Uint8Array, mode = 0o644): void {
@@ -39,7 +41,7 @@ t.test('files travel with their modes, and follow updates, a rollback and a rebo
   const compose = (mounts: string): void =>
     save(
       'site/compose.yaml',
-      `services:\n  web: { ${SLEEPER}, ${on('n2')}, command: /conf/run.sh, volumes: [${mounts}] }`,
+      `services:\n  web: { ${SLEEPER}, ${on('n2')}, command: /conf/run.sh, volumes: [${mounts}] }\n${AS_FILES}`,
     )
   const SMALL = './conf:/conf:ro, ./level.conf:/etc/level.conf'
   compose(`${SMALL}, ./large.bin:/large:ro`)
