@@ -43,14 +43,16 @@ export const WRITTEN_FILE_SCENARIOS = {
       const { machine, task } = client.answering('wiki')[0]!
       machine.volumes.taskCopies.change(task, what)
       written.push(what)
-      await replace(task.nodeId)
-      await stage.expect(KEPT, `the only task after the ${what} has ${written.join(', ')}`, TIMEOUT_MS, () => {
-        const [next, ...others] = client.answering('wiki')
-        const has = next?.machine.volumes.contentsOf(VOLUME)?.map(({ id }) => id) ?? []
-        return others.length === 0 && next?.task.id !== task.id && written.every((id) => has.includes(id))
+      // A successor that has started without the first write stops at once, so clients may see a gap.
+      await stage.withFault(machine, `has a write before the ${what}`, async () => {
+        await replace(task.nodeId)
+        await stage.expect(KEPT, `the only task after the ${what} has ${written.join(', ')}`, TIMEOUT_MS, () => {
+          const [next, ...others] = client.answering('wiki')
+          const has = next?.machine.volumes.contentsOf(VOLUME)?.map(({ id }) => id) ?? []
+          return others.length === 0 && next?.task.id !== task.id && written.every((id) => has.includes(id))
+        })
+        await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'active' })
       })
-      await stage.changeNodes([stage.view.get('node', task.nodeId)!], { Availability: 'active' })
-      await cluster.advance(20_000)
     }
     await remove()
     await stage.ask({ text: 'remove pack', perform: (context) => removeUnused(context, 'secret', 'pack') })
