@@ -71,6 +71,16 @@ t.test('an anonymous volume has left while its copy exists', async (t) => {
   t.strictSame(departed(had(ANONYMOUS), { ...copy, spec: { ...copy.spec, Labels: { [KEPT_LABEL]: 'x' } } }), [])
 })
 
+t.test("the project's folder lacks what a replica has written to its mounted files", async (t) => {
+  const data = departed(had(PATH), volume('n1', 'shop_app.written.1'), volume('n2', 'shop_app.written.2'))
+  t.strictSame(data, [{ Kind: 'written', Name: 'shop_app' }])
+  t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [
+    'swarmctl up',
+    '# for each changed file or folder: swarmctl compose cp app:PATH ./PATH',
+    'swarmctl down --lift-guard',
+  ])
+})
+
 t.test('the advice copies an anonymous volume back only after the services have ended again', async (t) => {
   const data = [...departed(had(ANONYMOUS), volume('n1', 'shop_anon', from(ANONYMOUS))), ...departed(folder(true))]
   t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [

@@ -47,3 +47,5 @@ export type DepartedData =
   | { readonly Kind: 'copied'; readonly Name: string; readonly From: string; readonly Home: string }
   /** the project's path `Name`, whose data is in a volume */
   | { readonly Kind: 'in volume'; readonly Name: string }
+  /** mounted files that the service `Name` has changed, which the project's folder lacks */
+  | { readonly Kind: 'written'; readonly Name: string }

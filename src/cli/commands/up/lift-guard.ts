@@ -74,15 +74,21 @@ export function departedText(
 ): string {
   const isCopied = departed.some(({ Kind }) => Kind === 'copied')
   const paths = departed.flatMap((one) => (one.Kind === 'in volume' ? one.Name : []))
+  const writers = departed.flatMap((one) => (one.Kind === 'written' ? one.Name : []))
+  const needsUp = paths.length + writers.length > 0
   const drained = departed.flatMap((one) => (one.Kind === 'moved' && !one.IsHomeActive ? one.Home : []))
   const run = (...words: readonly string[]): string => shellText([PROGRAM, ...words])
   const steps = [
     ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),
     ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home) : [])),
     ...paths.map((name) => `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`),
-    ...(paths.length > 0 ? [run('up')] : []),
+    ...(needsUp ? [run('up')] : []),
+    ...writers.map(
+      (name) =>
+        `# for each changed file or folder: ${run('compose', 'cp')} ${name.slice(stack.length + 1)}:PATH ./PATH`,
+    ),
     // `up` has started the services again, so their copies are complete only after this.
-    ...(isCopied && paths.length === 0 ? [] : [run('down')]),
+    ...((isCopied ? needsUp : writers.length === 0) ? [run('down')] : []),
     ...departed.flatMap((one) => {
       if (one.Kind !== 'copied') return []
       const file = `${one.From}.tar`
@@ -91,7 +97,7 @@ export function departedText(
         run('volume', 'restore', '-i', file, `${one.Home}/${one.Name}`),
       ]
     }),
-    ...(isCopied ? [run('down', '--lift-guard')] : []),
+    ...(isCopied || writers.length > 0 ? [run('down', '--lift-guard')] : []),
   ]
   const lines = [
     `The guard against Docker Compose stays on ${nodes.map(({ Node }) => Node).join(', ')}, because Compose would start ${stack} without today's data:`,
@@ -109,6 +115,8 @@ function placeText(data: DepartedData): string {
       return `${data.Name} has moved from ${data.Home} to ${data.Node}`
     case 'copied':
       return `an anonymous volume on ${data.Home} was copied to ${data.From}, which has changed since`
+    case 'written':
+      return `${data.Name} has changed mounted files, and the project's folder lacks those changes`
     case 'in volume':
       return `${data.Name} is outdated, because its data is in a volume`
   }

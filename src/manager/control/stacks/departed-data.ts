@@ -1,12 +1,14 @@
 // Finds the data of a project that is no longer where Docker Compose had it, so that Compose would start on outdated data or none. Pure.
 
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
+import { writerOf } from '../../../api/mounts/written-volume.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { DepartedData } from '../../../api/projects/compose-guard.ts'
 import type { MovedIn } from '../../../api/rbac/moved-in.ts'
 import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { fileVolume, folderVolume, isAnonymousName } from '../../../api/volumes/project-names.ts'
+import { isClaimOf } from '../../../api/volumes/record.ts'
 import type { StoreView } from '../../store/types.ts'
 import { nodeName, nodeReference } from '../../volumes/records/volume-texts.ts'
 import { isKept } from '../../volumes/records/volume-users.ts'
@@ -50,7 +52,11 @@ export function departedData(view: StoreView, stack: string, movedIn: MovedIn): 
   const found = places
     .toSorted((a, b) => Number(isFolder(b.name)) - Number(isFolder(a.name)))
     .flatMap((place) => departure(place) ?? [])
-  return [...new Map(found.map((one) => [JSON.stringify(one.data), one])).values()]
+  const written = ofStack.flatMap(({ spec }): readonly Departure[] => {
+    const writer = writerOf(spec.Name)
+    return writer ? [{ data: { Kind: 'written', Name: writer.serviceName } }] : []
+  })
+  return [...new Map([...found, ...written].map((one) => [JSON.stringify(one.data), one])).values()]
 }
 
 /** The project's name for the folder at `path`, if it has a volume. `up` may have run in another checkout than Compose. */
@@ -69,8 +75,7 @@ function movedRecord(
   namesakes: readonly Volume[],
   places: readonly Place[],
 ): Volume | undefined {
-  const isClaimed = ({ slots }: Volume): boolean =>
-    slots.some((slot) => (slot.stack === undefined ? slot.service.startsWith(`${stack}_`) : slot.stack === stack))
+  const isClaimed = ({ slots }: Volume): boolean => slots.some((slot) => isClaimOf(stack, slot))
   const here = namesakes.find((one) => one.nodeId === nodeId)
   if (here?.move && here.move.toNodeId !== nodeId) return here
   if (here && isClaimed(here)) return undefined
