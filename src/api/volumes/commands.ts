@@ -3,6 +3,7 @@
 // (api/links/commands.ts). Without a link, the leader relays the data between the two tunnels.
 
 import type { Labels } from '../spec.ts'
+import type { CarryCommand } from './carry.ts'
 import type { Ownership } from './folder-moves.ts'
 import type { Lineage } from './lineage.ts'
 import type { RequiredVolume, VolumeStorage } from './record.ts'
@@ -116,6 +117,7 @@ export type VolumeCommand =
   | { readonly kind: 'remove'; readonly name: string }
   /** Deletes the node's copies of a volume: all of them, or only those whose writes are all contained in `coveredBy`. */
   | { readonly kind: 'drop'; readonly id: string; readonly coveredBy?: Lineage | undefined }
+  | CarryCommand
 
 export type Command<K extends VolumeCommand['kind']> = Extract<VolumeCommand, { kind: K }>
 

@@ -23,6 +23,7 @@ import { clockProblems, memoryProblems, nodeFaults } from './node-faults.ts'
 import { absentNodes, bypassedTasks, clonedNodes, noLeader, silentNodes } from './nodes.ts'
 import { otherServerProblems } from './other-servers.ts'
 import { isServiceDown } from './outage.ts'
+import { outdatedFolderProblems } from './outdated-folders.ts'
 import { pathProblems } from './paths.ts'
 import { oneLine, type ProblemFacts } from './problem.ts'
 import { proxyHints } from './proxy-hints.ts'
@@ -210,6 +211,7 @@ function problemsOf(
     ...problemsOfVolumes(view, nowMs),
     ...backupProblems(view, nowMs),
     ...bindDataProblems(view),
+    ...outdatedFolderProblems(view),
     ...ofServers,
     ...composeWriterProblems(view),
     ...webCertificateProblems(view, nowMs),

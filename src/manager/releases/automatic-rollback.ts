@@ -13,12 +13,14 @@ import { specsEqual } from '../../api/specs/spec-equality.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import type { StoreView } from '../store/types.ts'
+import { outdatedSideOf } from '../tasks/carried-data.ts'
 import { hasRolledBackItself, lastGood, lastingRevisions, lastingServices } from './history.ts'
 import { type Draft, nextTransaction } from './new-release.ts'
 import { restoringSteps } from './release-steps.ts'
 
 const MAX_NAMED = 3
 const WHY_UNCHANGED = `because only a manual rollback changes ${SERVICE.external.label}: writes since the move would be left behind`
+const WHY_CARRIED = 'because the earlier version mounts a place that the data has left'
 
 /**
  * One transaction ends the failed release and stores the next one.
@@ -35,7 +37,9 @@ export function startAutomaticRollback(
   const services = lastingServices(view, stack)
   const points = returnPoints(view, failed, base)
   const moved = [...named].filter((name) => services.has(name) && hasOtherHost(services.get(name), points.get(name)))
-  const isReturned = (name: string): boolean => named.has(name) && !moved.includes(name)
+  const carried = [...named].filter((name) => services.has(name) && outdatedSideOf(view, points.get(name)?.spec))
+  const unchanged = [...new Set([...moved, ...carried])]
+  const isReturned = (name: string): boolean => named.has(name) && !unchanged.includes(name)
   const revisions = new Map([...points].filter(([name]) => isReturned(name)))
   const others = [...services].flatMap(([name, service]) => (isReturned(name) ? [] : [service]))
   const contents = [...revisions.values(), ...others]
@@ -43,10 +47,11 @@ export function startAutomaticRollback(
     const old = lastingRevisions(view, base).get(spec.Name ?? '')
     return !old || !isSameVersion(old.spec, spec)
   })
-  const kept = newer.map(({ spec }) => spec.Name ?? '').filter((name) => !moved.includes(name))
+  const kept = newer.map(({ spec }) => spec.Name ?? '').filter((name) => !unchanged.includes(name))
   const message = [
     ...(kept.length > 0 ? [`keeps later changes of ${someOf(kept, MAX_NAMED)}`] : []),
     ...(moved.length > 0 ? [`leaves ${someOf(moved, MAX_NAMED)} unchanged, ${WHY_UNCHANGED}`] : []),
+    ...(carried.length > 0 ? [`leaves ${someOf(carried, MAX_NAMED)} unchanged, ${WHY_CARRIED}`] : []),
   ].join(', and ')
   const draft: Draft = {
     id: context.random.id(),
@@ -61,7 +66,7 @@ export function startAutomaticRollback(
     steps: [
       ...restoringSteps(view, stack, revisions).filter(({ service }) => isReturned(service)),
       // Without a step, the rollback would become a good release although such a service fails.
-      ...moved.map((service): ReleaseStep => ({ service, action: 'keep', state: 'applied' })),
+      ...unchanged.map((service): ReleaseStep => ({ service, action: 'keep', state: 'applied' })),
     ],
     contents,
     containerNames: restoredNames(failed.containerNames, base.containerNames, revisions.keys()),

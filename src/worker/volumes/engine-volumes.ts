@@ -7,6 +7,7 @@ import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Task } from '../../api/objects.ts'
 import { guardedVolumes, isHeldElsewhere } from '../../api/tasks/restart-exclusions.ts'
+import type { CarryCommand } from '../../api/volumes/carry.ts'
 import { type Command, EMPTIED_SUFFIX, type Inventory } from '../../api/volumes/commands.ts'
 import { arrivalId, type FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
@@ -19,6 +20,7 @@ import type { Log } from '../../lib/log.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
+import { FolderCarrier } from './folder-carrier.ts'
 import { checkFolders } from './folder-checks.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { PauseGate } from './pause-gate.ts'
@@ -63,6 +65,7 @@ export class EngineVolumes implements NodeVolumes {
   readonly #disk: VolumeDisk
   readonly #pauses: WriterPauses
   readonly #freezer: VolumeFreezer
+  readonly #carrier: FolderCarrier
   #rsync = ''
 
   constructor(options: EngineVolumesOptions) {
@@ -87,6 +90,7 @@ export class EngineVolumes implements NodeVolumes {
     this.#disk = disk
     this.#pauses = pauses
     this.#freezer = freezer
+    this.#carrier = new FolderCarrier({ ...shared, disk })
     this.archives = new VolumeArchives({ ...shared, disk, pauses, freezer })
     this.forRepository = new RepositoryVolumes({ ...shared, disk, pauses, freezer })
   }
@@ -140,9 +144,10 @@ export class EngineVolumes implements NodeVolumes {
     const disk = await this.#disk.opened
     this.#disk.trimLocalCopies((localCopies) => localCopies.trim(found.map(({ name }) => name)))
     const space = disk && (await statfs(disk.scratch))
+    const downloads = (await disk?.folders.downloads())?.filter(({ id }) => !this.#carrier.isWriting(id)) ?? []
     return {
       volumes,
-      copies: disk ? [...(await disk.copies.list()), ...(await disk.folders.downloads())] : [],
+      copies: disk ? [...(await disk.copies.list()), ...downloads] : [],
       problem,
       rsync: this.#rsync,
       hasReflinks: disk?.hasReflinks ?? false,
@@ -237,6 +242,10 @@ export class EngineVolumes implements NodeVolumes {
       await (await this.#disk.open()).folders.drop(command.id)
       await copies.drop(command)
     })
+  }
+
+  carry(command: CarryCommand, signal: AbortSignal): Promise<unknown> {
+    return this.#carrier.apply(command, signal)
   }
 
   #now(): string {

@@ -17,7 +17,7 @@ import { isEmpty, measureTree, orIfAbsent, reserveBytes } from './directories.ts
 import { mountWithin, resolved } from './host-folders.ts'
 
 /** A user waits for the answer. Without a size, a full disk still ends the move while the tasks run. */
-const MEASURE_WITHIN_MS = 10_000
+export const MEASURE_WITHIN_MS = 10_000
 
 /** @throws {CodedError} FOLDER_FIXED, CONFLICT, VOLUME_DISK_FULL */
 export async function checkFolders(
@@ -79,7 +79,8 @@ async function parentsOf(path: string): Promise<readonly Ownership[]> {
   return [{ uid: parent.uid, gid: parent.gid, mode: parent.mode & 0o7777 }, ...(await parentsOf(dirname(path)))]
 }
 
-async function requireRoom(neededBytes: Readonly<Record<string, number>>, engineRoot: string): Promise<void> {
+/** @param neededBytes by the name of a folder or volume @throws {CodedError} VOLUME_DISK_FULL */
+export async function requireRoom(neededBytes: Readonly<Record<string, number>>, engineRoot: string): Promise<void> {
   const disks = new Map<number, { readonly directory: string; readonly bytes: number }>()
   for (const [name, bytes] of Object.entries(neededBytes)) {
     let directory = isFolder(name) ? dirname(await resolved(pathOfFolder(name))) : engineRoot

@@ -245,7 +245,7 @@ async function makeParents(path: string, [own, ...above]: readonly Ownership[]):
 }
 
 /** Follows symbolic links, as the engine does for a bind mount. The folder need not exist. */
-async function resolveFolder(name: string, engineRoot: string): Promise<string> {
+export async function resolveFolder(name: string, engineRoot: string): Promise<string> {
   const path = await resolved(pathOfFolder(name))
   const remedy = `list only other folders in the service's label ${BACKUPS.binds.label}`
   if (!isStorableFolder(path) || overlaps(path, await resolved(engineRoot)))

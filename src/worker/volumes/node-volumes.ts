@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream'
 import type { CommandNote } from '../../api/messages/node-command.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { Task } from '../../api/objects.ts'
+import type { CarryCommand } from '../../api/volumes/carry.ts'
 import type { Changes, Command, Inventory, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
 import type { FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
@@ -47,6 +48,7 @@ export interface NodeVolumes {
   rename(command: Command<'rename'>): Promise<void>
   remove(command: Command<'remove'>): Promise<void>
   drop(command: Command<'drop'>): Promise<void>
+  carry?(command: CarryCommand, signal: AbortSignal): Promise<unknown>
 }
 
 export type Absence = keyof typeof ABSENCES
@@ -122,6 +124,10 @@ export function applyVolumeCommand(
       return volumes.remove(command)
     case 'drop':
       return volumes.drop(command)
+    case 'check-carry':
+    case 'carry':
+    case 'find-sources':
+      return volumes.carry?.(command, signal) ?? Promise.reject(unknownCommand())
     default:
       throw unknownCommand()
   }

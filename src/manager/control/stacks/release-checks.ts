@@ -12,6 +12,7 @@ import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { invalidArgument, managerRefusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import { WRITERS_LABEL } from '../../../api/volumes/labels.ts'
+import { outdatedSideOf } from '../../tasks/carried-data.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { type Asker, authorizeRemoval, authorizeWanted } from '../../rbac/authorize-change.ts'
 import { withHiddenValues } from '../../rbac/hidden-values.ts'
@@ -119,6 +120,8 @@ export function requireRestorable(view: StoreView, release: Release): void {
         `release ${release.number} cannot be restored: its service ${name} needs ${need}`,
       )
     if (loss) throw refusal(`${loss.text}. Deploy its files again`)
+    const outdated = outdatedSideOf(view, spec)
+    if (outdated) throw refusal(`${outdated}. Deploy its files again`)
     // Only a service outside the stack counts as a port conflict: services of the stack may take over each other's ports.
     for (const { Protocol = 'tcp', PublishedPort = 0 } of spec.EndpointSpec?.Ports ?? []) {
       const owner = view.servicePublishing(Protocol, PublishedPort)

@@ -7,6 +7,7 @@ import { BINDS_LABEL } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isStoredFolder } from '../../tasks/stored-folders.ts'
 import { folderNodeObstacle } from '../moves/folder-obstacles.ts'
+import { foldersOfStack } from '../records/compose-folder-edits.ts'
 import { inlineCommand, volumeReference } from '../records/volume-texts.ts'
 import { usersOf } from '../records/volume-users.ts'
 
@@ -20,6 +21,7 @@ export function folderWays(view: StoreView, folder: Volume): readonly string[] {
     : `${inlineCommand('volume', 'move', reference, 'NODE')} moves the directory`
   return [
     ...(isMovable ? [move] : []),
+    ...volumeWay(view, folder),
     copyWay(folder),
     `${inlineCommand('volume', 'rm', '--force', reference)} starts without the data, and deletes no file`,
     ...labelWay(view, folder),
@@ -28,6 +30,13 @@ export function folderWays(view: StoreView, folder: Volume): readonly string[] {
 
 export function copyWay({ spec }: Volume): string {
   return `if you have copied it to another node, ${inlineCommand('volume', 'use', `NODE/${spec.Name}`)} starts on that copy`
+}
+
+function volumeWay(view: StoreView, { spec, slots }: Volume): readonly string[] {
+  const entries = slots.flatMap(({ stack }) => (stack ? foldersOfStack(view, stack) : []))
+  const entry = entries.find(({ Path, IsInVolume }) => Path === spec.Name && !IsInVolume)
+  if (!entry) return []
+  return [`with \`${entry.Name}: data\` in x-swarmctl.mounts, ${inlineCommand('up')} turns it into a volume, which drains move`]
 }
 
 /** The label does not untie a folder that another label has backed up. */

@@ -22,6 +22,7 @@ import {
   lastStarted,
   writtenPaths,
 } from '../../tasks/bind-data.ts'
+import { outdatedSide } from '../../tasks/carried-data.ts'
 import { nodeMeets, nodeSuitsTask, serviceConstraints } from '../../tasks/constraint.ts'
 import { backedUpFolders } from '../../tasks/default-folders.ts'
 import {
@@ -75,7 +76,7 @@ export class BindKeeper implements Controller {
     const service = view.get('service', serviceId)
     if (!service) return { transactions: [] }
     const edits = new FolderEdits(view, context)
-    const tasks = view.tasksOfService(serviceId).filter((task) => writtenPaths(task).length > 0)
+    const tasks = view.tasksOfService(serviceId).filter((task) => writtenPaths(task).length > 0 && !outdatedSide(view, task))
     if (standInOf(service)) {
       for (const task of tasks) claimForReplica(view, edits, task)
       return { transactions: edits.transactions() }
@@ -155,6 +156,7 @@ function isStillOwn(view: StoreView, service: Service, { nodeId, spec }: Volume,
 /** Moves the slot's claims to the node on which its task has started. */
 function follow(view: StoreView, edits: FolderEdits, service: Service, task: Task): void {
   const node = view.get('node', task.nodeId)
+  if (outdatedSide(view, task)) return
   // A borrower must be able to return with all of its claims.
   if (!node || isDown(node) || borrowedFolders(view, task, node.id).length > 0) return
   const own = folderClaims(view, task).filter(({ claim }) => claim.service === task.serviceName)

@@ -12,6 +12,7 @@ import { NodeInfo } from '../../placement/node-info.ts'
 import { joinersFilter } from '../../scheduler/joiner-needs.ts'
 import type { VolumeFilter } from '../../scheduler/volume-placement.ts'
 import type { StoreView } from '../../store/types.ts'
+import { outdatedSide } from '../../tasks/carried-data.ts'
 import { nodeSuitsTask } from '../../tasks/constraint.ts'
 import { type FolderClaim, folderTies, hasFolder, mayLeave } from '../../tasks/folder-ties.ts'
 import { mountSettings } from '../../tasks/mount-settings.ts'
@@ -58,11 +59,12 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const own = task.nodeId ? [] : folderTies(view, task)
   const replaced = [...folders, ...foldersInMotion(view, task)]
   const followed = followedFolder(view, task)
-  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed) return undefined
+  const outdated = outdatedSide(view, task)
+  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed && !outdated) return undefined
   const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...replaced.flatMap(closedNodes)])
   const ties: Tie[] = []
   let preferredNodeId: string | undefined
-  let waitText = excluded?.text
+  let waitText = outdated ? `this version of the service mounts ${outdated}: run \`swarmctl up\`` : excluded?.text
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)

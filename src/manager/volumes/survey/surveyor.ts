@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { dataMounts } from '../../../api/mounts/data-mounts.ts'
 import { imageVolumePaths, isImageVolume } from '../../../api/mounts/image-volumes.ts'
-import type { Volume } from '../../../api/objects.ts'
+import type { Node, Volume } from '../../../api/objects.ts'
 import { compareTaskStates } from '../../../api/spec.ts'
 import { type Inventory, KEPT_COPY_SUFFIX, keptName } from '../../../api/volumes/commands.ts'
 import { arrivalId } from '../../../api/volumes/folder-moves.ts'
@@ -29,6 +29,7 @@ import { historyOf, isUnheard } from '../records/history.ts'
 import { isImported, trackedMounts } from '../records/volume-users.ts'
 import { foundFolders } from './found-folders.ts'
 import { parseInventory } from './inventory.ts'
+import { outdatedFolderChanges, sourceQueries } from './outdated-folders.ts'
 import { type Survey, surveyNode, unboundTasks } from './survey.ts'
 
 export interface VolumeLoopOptions extends LoopOptions {
@@ -116,7 +117,20 @@ export class Surveyor {
     for (const { id } of listed.copies)
       if (isDownloadId(id) && !needsDownload(view, nodeId, id))
         await commands.call(nodeId, { kind: 'drop', id }, signal)
+    await this.#findOutdatedFolders(node, signal)
     return inventory
+  }
+
+  /** Only a report depends on this, so a failure waits for the next survey. */
+  async #findOutdatedFolders(node: Node, signal: AbortSignal): Promise<void> {
+    const { view, commands, clock, random } = this.#options
+    const volumes = sourceQueries(view, node)
+    if (volumes.length === 0) return
+    const answer = await commands.call(node.id, { kind: 'find-sources', volumes }, signal).catch(() => [])
+    await proposeCurrent(this.#options, () => {
+      const changes = outdatedFolderChanges(view, node, answer, { nowMs: clock.wallMs(), random })
+      return changes.length > 0 ? changes : undefined
+    })
   }
 
   /** Surveys the node now if a survey is due or under way, as after its return. If that fails, the loop tries again. */

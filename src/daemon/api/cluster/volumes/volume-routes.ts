@@ -170,7 +170,7 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
       {
         action: 'administer',
         purpose:
-          'Ends the warning that a copy has replaced this volume, the hint that this kept volume has newer writes, and the hint that a project has started without this volume or folder.',
+          'Ends the warning that a copy has replaced this volume or that its folder is outdated, the hint that this kept volume has newer writes, and the hint that a project has started without this volume or folder.',
       },
       async (call, context) => {
         await dismissNotices(context, call.id)
