@@ -37,6 +37,15 @@ export interface ComposeFolder {
   readonly IsLocking: boolean
   /** whether the data has been copied into a volume, so that tasks no longer mount `Path` */
   readonly IsInVolume: boolean
+  /** The volume that has or has had the data, with the stack's name. Only the leader writes this field and those below. */
+  readonly Volume?: string
+  /** when the data was last carried to or from that volume (RFC 3339) */
+  readonly CarriedAt?: string
+  /**
+   * Set while the side without the data still lies on this node under its name. With `IsDue`, a carry has yet to rename it. Otherwise it
+   * stays until the user removes or dismisses it.
+   */
+  readonly Leftover?: { readonly NodeID: string; readonly IsDue: boolean }
 }
 
 /** A range of ports that Compose's containers had published on a node. They are open only there (api/projects/limited-ports.ts). */
@@ -60,7 +69,7 @@ const portsDecoder: Decoder<ComposePorts> = object<ComposePorts>({
   NodeID: always(text, ''),
 })
 
-const folderDecoder: Decoder<ComposeFolder> = object<ComposeFolder>({
+const folderDecoder: Decoder<ComposeFolder> = object<Omit<ComposeFolder, 'Volume' | 'CarriedAt' | 'Leftover'>>({
   Name: always(text, ''),
   Path: always(text, ''),
   NodeID: always(text, ''),

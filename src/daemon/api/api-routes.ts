@@ -31,6 +31,7 @@ import { nodeStreamRoutes } from './cluster/swarm/node-stream-routes.ts'
 import { configRoutes, nodeRoutes, secretRoutes } from './cluster/swarm/object-routes.ts'
 import { retirementRoutes } from './cluster/swarm/retirement-routes.ts'
 import { swarmRoutes } from './cluster/swarm/swarm-routes.ts'
+import { carryRoutes } from './cluster/volumes/carry-routes.ts'
 import { stackVolumeRoutes } from './cluster/volumes/stack-volumes.ts'
 import { volumeArchiveRoutes } from './cluster/volumes/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volumes/volume-routes.ts'
@@ -69,6 +70,7 @@ export function apiRoutes(
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
+    ...carryRoutes(server),
     ...waitingFolderRoutes(),
     ...rebalanceRoutes(server),
     ...stopRoutes(server),

@@ -1,18 +1,21 @@
 // Finds the folders of this node whose place a project's volume has taken. A path alone proves nothing, because a laptop may have the same.
 
-import { readFile, stat } from 'node:fs/promises'
-import { dirname, relative } from 'node:path'
+import { readFile } from 'node:fs/promises'
+import { relative } from 'node:path'
 import type { FoundSource, SourceQuery } from '../../api/volumes/carry.ts'
 import { fileVolume, folderVolume } from '../../api/volumes/project-names.ts'
+import { folderIdOf } from '../../lib/files/folder-id.ts'
 import { isOnNetwork, parseMountTable } from '../docker/bind-probe.ts'
 import { TASK_ID_LABEL } from '../docker/container-body.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
-import { orIfAbsent } from './directories.ts'
 import { resolved } from './host-folders.ts'
 
 const PROJECT = 'com.docker.compose.project'
 
-export async function findSources(engine: EngineClient, queries: readonly SourceQuery[]): Promise<readonly FoundSource[]> {
+export async function findSources(
+  engine: EngineClient,
+  queries: readonly SourceQuery[],
+): Promise<readonly FoundSource[]> {
   const containers = await engine.docker().listContainers({ all: true, filters: { label: [PROJECT] } })
   const binds = containers
     .filter(({ Labels }) => !(TASK_ID_LABEL in Labels))
@@ -37,9 +40,9 @@ export async function findSources(engine: EngineClient, queries: readonly Source
       if (bind) found.push({ volume, path, realPath: path, name, exists: true })
       continue
     }
-    const id = path.startsWith('/') ? await folderId(path) : undefined
-    if (bind || isKnown || id === query.folderId)
-      found.push({ volume, path, realPath: await resolved(path), name, exists: id !== undefined })
+    const id = path.startsWith('/') ? folderIdOf(path) : ''
+    if (bind || isKnown || (id !== '' && id === query.folderId))
+      found.push({ volume, path, realPath: await resolved(path), name, exists: id !== '' })
   }
   return found
 }
@@ -48,12 +51,4 @@ function nameIn(root: string | undefined, path: string): string {
   if (!root) return ''
   const name = relative(root, path)
   return name === '' ? '.' : name === '..' || name.startsWith('../') ? name : `./${name}`
-}
-
-/** As `up` has stored it in `VolumeSource`; undefined if nothing is there. */
-async function folderId(path: string): Promise<string | undefined> {
-  const own = await orIfAbsent(stat(path), undefined)
-  if (!own) return undefined
-  const { ino, birthtimeMs } = own.isDirectory() ? own : await stat(dirname(path))
-  return `${ino}-${Math.floor(birthtimeMs)}`
 }

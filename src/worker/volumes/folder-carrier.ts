@@ -146,7 +146,12 @@ export class FolderCarrier {
   }
 
   /** A program of the host may write too, which only the times of the files show. */
-  async #copy({ folder, isFile, volume }: Command<'carry'>, from: string, to: string, signal: AbortSignal): Promise<void> {
+  async #copy(
+    { folder, isFile, volume }: Command<'carry'>,
+    from: string,
+    to: string,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { containers, clock } = this.#options
     await containers.requireUnwritten([folder, volume.name])
     const startMs = clock.wallMs()

@@ -22,6 +22,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { mayExist, requireReadable, writeDataArchive } from '../stack/data-archive.ts'
 import { type DataSource, fillVolumes, planFills, rememberSource, replaceVolume } from '../stack/fill-volumes.ts'
 import { volumePath } from '../volume/transfers.ts'
+import { planCarry } from './carry-data.ts'
 import type { DataSite } from './data-site.ts'
 import { changeText, type FilledFolder, folderChange } from './folder-changes.ts'
 import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
@@ -82,6 +83,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     contentsOf: site.mayLook ? (asked) => contentsOf(site, asked) : undefined,
   })
   if (flags.on('require-compose-data')) requireComposeData(left, change)
+  const carry = await planCarry(site)
   const draft = await planFolders(site, left)
   planCopies(site, origins, sizeOf, draft)
   refuse(draft)
@@ -98,16 +100,19 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   return {
     text:
       (showsMounts ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) : '') +
+      carry.text +
       frozenText(change) +
       stayingText(paths) +
       takeOver.originsText(origins, sizeOf),
     warnings: [
+      ...carry.warnings,
       ...draft.warnings,
       ...(staying?.warnings ?? []),
       ...takeOver.originWarnings(origins, sizeOf, site.nodes.length),
     ],
     left,
     homesOf: (spec) => [
+      ...carry.homesOf(spec),
       ...writtenVolumes(spec).flatMap((name) => draft.coming.get(name) ?? []),
       ...volumes
         .filter((one) => one.SizeBytes !== 0 && writtenVolumes(spec).includes(one.Name))
@@ -117,6 +122,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     isRefilled: (spec) => writtenVolumes(spec).some((name) => draft.coming.has(name)),
     apply: async () => {
       createInnerFolders(paths)
+      await carry.apply()
       await staying?.apply()
       for (const step of draft.steps) await step()
       await fillVolumes(context, fills, site.mayLook)
@@ -196,7 +202,7 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   const { path, name, volume: own } = mounted
   const volume = scopedName(change.stack, own?.name ?? '')
   const mounts = (spec: ServiceSpec): boolean => volumeMounts(spec).some(({ Source }) => Source === volume)
-  if (own?.folder !== path || !change.wanted.some(mounts) || !mayExist(path)) return
+  if (own?.folder !== path || mounted.carry || !change.wanted.some(mounts) || !mayExist(path)) return
   const namesakes = change.volumes.filter(({ Name }) => Name === volume)
   const record = namesakes.find(({ Source, Labels }) => Source ?? FILLED_FROM_LABEL in Labels) ?? namesakes[0]
   const sends = flags.list('send').some((given) => isNamedBy(given, mounted))
@@ -242,7 +248,7 @@ async function planStayingFolder(site: DataSite, mounted: StayingPath, draft: Dr
   const { name, path, folder } = mounted
   const users = change.wanted.filter((spec) => bindPaths(spec).includes(folder.Path))
   const volume = folderRecord(change.stack, folder.Path, change.volumes)
-  if (users.length === 0) return
+  if (users.length === 0 || mounted.carry) return
   draft.refusals.push(...elsewhere(site, volume ? [volume] : []))
   if (!hasContents(mounted)) return
   const sends = flags.list('send').some((given) => isNamedBy(given, mounted))

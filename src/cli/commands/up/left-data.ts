@@ -111,7 +111,7 @@ function newVolumes({ stack, paths, wanted }: DataChange): readonly NewVolume[] 
   return paths.flatMap((outer) => {
     const { path, name, volume } = outer
     const Volume = scopedName(stack, volume?.name ?? '')
-    if (!volume?.isNew || volume.folder !== path || usersOf(Volume, wanted).length === 0) return []
+    if (!volume?.isNew || volume.folder !== path || outer.carry || usersOf(Volume, wanted).length === 0) return []
     return { Volume, Path: name, IsFile: isFile(outer), paths: paths.filter((one) => one.volume?.name === volume.name) }
   })
 }

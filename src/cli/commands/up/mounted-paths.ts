@@ -59,6 +59,8 @@ export interface MountedPath extends Verdict, Omit<Source, 'isLocal'> {
   readonly dataIn?: DataPlace | undefined
   /** For data: where the Compose file wants it. */
   readonly chosenPlace?: DataPlace | undefined
+  /** For data that must first get to its place. `volume` is one of the two sides, and `folder` the path that this volume stands for. */
+  readonly carry?: { readonly to: DataPlace; readonly volume: string; readonly folder: string }
 }
 
 export type DataPlace = 'folder' | 'volume'
@@ -159,9 +161,16 @@ function withPlaces(
   const known = paths.map((one): MountedPath => {
     if (one.kind !== 'data') return one
     const recorded = deployed.folders.find(({ Name }) => Name === one.name)
-    const hasVolume = !volumeOf(one, { data: all, named }, project, deployed).isNew
-    const dataIn = staying.has(one.path) ? 'folder' : hasVolume ? 'volume' : undefined
-    const chosenPlace = one.isChosen ? (chosen.get(one.path) === 'folder' ? 'folder' : 'volume') : undefined
+    const volume = volumeOf(one, { data: all, named }, project, deployed)
+    const dataIn = staying.has(one.path) ? 'folder' : volume.isNew ? undefined : 'volume'
+    // Data goes along with the folder around it, unless it has a volume of its own.
+    const mayFollow = dataIn === 'folder' || (dataIn === 'volume' && volume.folder !== one.path)
+    const leader = one.isChosen
+      ? one
+      : paths.findLast(
+          (outer) => mayFollow && outer.isChosen && outer.kind === 'data' && isInside(outer.path, one.path),
+        )
+    const chosenPlace = leader && (chosen.get(leader.path) === 'folder' ? 'folder' : 'volume')
     return {
       ...one,
       dataIn,
@@ -191,9 +200,28 @@ function withPlaces(
   const data = new Map(
     inFolders.flatMap(({ kind, folder, path, name }) => (kind === 'data' && !folder ? [[path, name]] : [])),
   )
-  return inFolders.map((one) =>
-    data.has(one.path) ? { ...one, volume: volumeOf(one, { data, named }, project, deployed) } : one,
-  )
+  return inFolders.map((one) => {
+    const volume = volumeOf(
+      one,
+      { data: data.has(one.path) ? data : new Map([...all, [one.path, one.name]]), named },
+      project,
+      deployed,
+    )
+    const placed = data.has(one.path) ? { ...one, volume } : one
+    const to = carriedTo(placed, deployed)
+    return to ? { ...placed, carry: { to, volume: volume.name, folder: volume.folder } } : placed
+  })
+}
+
+/** A path that says `data` at the move is carried too, so that its folder does not stay behind as a stale copy. */
+function carriedTo(
+  { name, volume, folder, dataIn, chosenPlace, ofCompose }: MountedPath,
+  { folders }: Deployed,
+): DataPlace | undefined {
+  const wasInVolume = folders.some(({ Name, IsInVolume }) => Name === name && IsInVolume)
+  if (folder) return dataIn === 'volume' || wasInVolume ? 'folder' : undefined
+  const movesIn = !dataIn && !wasInVolume && chosenPlace === 'volume' && ofCompose !== undefined
+  return volume && (dataIn === 'folder' || movesIn) ? 'volume' : undefined
 }
 
 function namedVolumes(model: ComposeModel, project: Project): ReadonlyMap<string, string> {

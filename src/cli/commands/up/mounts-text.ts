@@ -71,6 +71,10 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
   const { kind, found, uses, volume } = path
   if (kind === 'node')
     return `the path on the node of each task${placesText(contents.filter(({ Path }) => Path === path.path))}`
+  if (path.carry)
+    return path.folder
+      ? `carried back to the folder ${printable(path.folder.Path)}`
+      : `carried into volume ${scopedName(stack, path.carry.volume)}`
   if (path.folder) {
     const { Path, NodeID } = path.folder
     const nodeId = folderRecord(stack, Path, volumes)?.NodeID ?? NodeID

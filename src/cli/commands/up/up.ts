@@ -20,7 +20,7 @@ import { StackReleases } from '../stack/release/stack-releases.ts'
 import { plannedFilters, stackServices } from '../stack/stack-objects.ts'
 import { addressRows } from './addresses.ts'
 import { requireNodesForPacks } from './byte-name-nodes.ts'
-import { refuseCarry } from './carry-data.ts'
+import { carriedSources, refuseCarry } from './carry-data.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
 import { goneNamesText, renamingsText, sameNameWarnings } from './container-names.ts'
 import { type DataPlan, planData } from './data-plan.ts'
@@ -101,6 +101,7 @@ export async function deployProject(
   planned: PlannedProject,
   finish?: (desired: DesiredStack) => DesiredStack,
 ): Promise<Prepared> {
+  refuseCarry(planned.paths)
   // The service of a `compose run` has no routes, so it must not renew their secrets.
   const finished = finish && ((desired: DesiredStack) => withNeededPayloads(planned.project.name, finish(desired)))
   return await withLastWarnings(context, (last) => deploy(context, planned, last, finished))
@@ -120,10 +121,9 @@ async function deploy(
   const { change } = site
   refuseDataSwitch(
     { ...change, current: withUnlistedVolumes(change.stack, current, first.plan) },
-    flags.list('leave-volume'),
+    [...flags.list('leave-volume'), ...carriedSources(site)],
     planned.movedIn,
   )
-  refuseCarry(change.paths)
   await requireSubpathEngines(client, change)
   requireNodesForPacks(nodes, complete)
   const data = await planData(site)

@@ -221,7 +221,8 @@ export const volumeCommands: readonly Command[] = [
   {
     name: 'dismiss',
     usage: '[NODE/]VOLUME',
-    summary: 'End the warning that a copy has taken over or a folder is outdated, or a hint about data that was kept or left behind',
+    summary:
+      'End the warning that a copy has taken over or a folder is outdated, or a hint about data that was kept or left behind',
     examples: `  ${PROGRAM} volume dismiss n2/shop_data\n  ${PROGRAM} volume dismiss n1/crm_dir-data\n  ${PROGRAM} volume dismiss n1//srv/shop/data`,
     flags: [],
     operands: { min: 1, max: 1 },

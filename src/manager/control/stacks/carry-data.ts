@@ -19,6 +19,7 @@ import type { StoreView, Transaction } from '../../store/types.ts'
 import { mayRun } from '../../tasks/slots.ts'
 import { foldersOfStack, storingFolders, withoutLeftover } from '../../volumes/records/compose-folder-edits.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
+import { SERVICE_NAME } from '../volumes/volume-claims.ts'
 import { forgetVolume, type MaintenanceContext } from '../volumes/volume-maintenance.ts'
 import { arrivedFolders, type CarryPlace, carryPlace, carryRefusal, handOverClaims, usesSides } from './carry-places.ts'
 import { checkFolders, checkStackName } from './moved-in.ts'
@@ -37,7 +38,12 @@ export async function planCarries(
     const { sizeBytes, replaces, hasChanged, fixed, busy } = await checkSides(context, place)
     const isAway = volume !== undefined && volume.nodeId !== nodeId && !carry.LeavesVolume
     plans.push({
-      ...{ NodeID: nodeId, Node: nodeName(context.view, nodeId), Users: users, ...(isAway && { MovesFirst: volume.id }) },
+      ...{
+        NodeID: nodeId,
+        Node: nodeName(context.view, nodeId),
+        Users: users,
+        ...(isAway && { MovesFirst: volume.id }),
+      },
       SizeBytes: isAway ? volume.sizeBytes : sizeBytes,
       ...{ Replaces: replaces && copies(place), HasChanged: hasChanged && copies(place), Fixed: fixed, Busy: busy },
     })
@@ -50,7 +56,11 @@ export async function planCarries(
  * @returns where outdated data is now, for the user
  * @throws {CodedError} as `planCarries`; the node's errors
  */
-export async function carryData(context: MaintenanceContext, stack: string, request: CarryRequest): Promise<readonly string[]> {
+export async function carryData(
+  context: MaintenanceContext,
+  stack: string,
+  request: CarryRequest,
+): Promise<readonly string[]> {
   const { view, commands, surveyor, clock, signal } = context
   const startIndex = view.index
   const checked = new Map<CarryJson, CheckedSides>()
@@ -61,20 +71,33 @@ export async function carryData(context: MaintenanceContext, stack: string, requ
   }
   // Without an entry, the next `up` would take the volume of an interrupted carry for the valid side.
   await propose(context, (now, at) => {
-    const unknown = [...checked].filter(([carry]) => !foldersOfStack(now, stack).some(({ Name }) => Name === carry.Name))
-    return storingFolders(now, stack, unknown.map(([carry, { realPath }]) => entryOf(carry, realPath)), at)
+    const unknown = [...checked].filter(
+      ([carry]) => !foldersOfStack(now, stack).some(({ Name }) => Name === carry.Name),
+    )
+    return storingFolders(
+      now,
+      stack,
+      unknown.map(([carry, { realPath }]) => entryOf(carry, realPath)),
+      at,
+    )
   })
   const notes: string[] = []
   for (const place of places.filter(copies)) {
     const { carry, nodeId } = place
     const { realPath, replaces } = checked.get(carry)!
-    const keepAs = keptName(carry.IsToVolume ? carry.Volume : posix.basename(realPath), 'replaced', formatTime(clock.wallMs()))
+    const keepAs = keptName(
+      carry.IsToVolume ? carry.Volume : posix.basename(realPath),
+      'replaced',
+      formatTime(clock.wallMs()),
+    )
     const command = { kind: 'carry', ...sidesOf(place), labels: carry.Labels, keepAs } as const
     await commands.call(nodeId, command, signal).catch((error: unknown) => {
       throw carryRefusal(carry, `on node ${nodeName(view, nodeId)}, ${errorMessage(error)}`)
     })
     if (carry.IsToVolume) await surveyor.survey(nodeId, SIZE_AGE_MS, signal)
-    const [had, kept] = carry.IsToVolume ? [carry.Volume, keepAs] : [carry.Path, posix.join(posix.dirname(realPath), keepAs)]
+    const [had, kept] = carry.IsToVolume
+      ? [carry.Volume, keepAs]
+      : [carry.Path, posix.join(posix.dirname(realPath), keepAs)]
     if (replaces) notes.push(`What ${had} had before is kept as ${kept} on ${nodeName(view, nodeId)}`)
   }
   await propose(context, (now, at) => {
@@ -88,29 +111,38 @@ export async function carryData(context: MaintenanceContext, stack: string, requ
       const renames = !carry.KeepsFolder && checked.get(carry)!.fixed === ''
       return arrivedFolders(foldersOfStack(now, stack), place, renames, formatTime(at.nowMs))
     })
-    return [...storingFolders(now, stack, entries, at), ...arrived.flatMap((one) => handOverClaims(now, stack, one, at))]
+    return [
+      ...storingFolders(now, stack, entries, at),
+      ...arrived.flatMap((one) => handOverClaims(now, stack, one, at)),
+    ]
   })
   for (const folder of foldersOfStack(view, stack).filter(({ Leftover }) => Leftover?.IsDue))
     notes.push(await setAside(context, stack, folder))
   return notes
 }
 
-function placesOf(view: StoreView, stack: string, { Carries = [], Services = [] }: CarryRequest): readonly CarryPlace[] {
+function placesOf(
+  view: StoreView,
+  stack: string,
+  { Carries = [], Services = [] }: CarryRequest,
+): readonly CarryPlace[] {
   checkStackName(stack)
   requireLevel(view.cluster(), LEVELS.movedIn, 'carrying data between a folder and a volume')
   checkFolders(Carries.map((carry) => entryOf(carry, carry.Path)))
   checkCount('services in a release', LIMITS.releaseServices, Services.length)
   for (const { Volume, Path, Writers } of Carries) {
+    checkCount('services in a release', LIMITS.releaseServices, Writers.length)
     const isAlone = Carries.filter((other) => other.Volume === Volume || other.Path === Path).length === 1
-    if (!isVolumeName(Volume) || !isAlone || Writers.some((name) => !Services.includes(name)))
-      throw invalidArgument('each carry needs a Path and a Volume of its own, and Writers that are among the Services')
+    if (!isVolumeName(Volume) || !isAlone || !Writers.every((name) => SERVICE_NAME.test(name)))
+      throw invalidArgument('each carry needs a Path and a Volume of its own, and Writers that are names of services')
   }
   return Carries.map((carry) => carryPlace(view, stack, carry, Services))
 }
 
 /** The `up` that mounts the folder notes what a deployer may do with it. */
-function entryOf({ Name, Path, NodeID, IsFile }: CarryJson, RealPath: string): ComposeFolder {
-  return { Name, Path, RealPath, NodeID, IsFile, IsReadOnly: true, IsLocking: true, IsInVolume: false }
+function entryOf({ Name, Path, NodeID, IsFile, Volume, IsToVolume }: CarryJson, RealPath: string): ComposeFolder {
+  const entry = { Name, Path, RealPath, NodeID, IsFile, IsReadOnly: true, IsLocking: false, IsInVolume: !IsToVolume }
+  return IsToVolume ? entry : { ...entry, Volume, Leftover: { NodeID, IsDue: false } }
 }
 
 function copies({ carry, volume }: CarryPlace): boolean {
@@ -159,7 +191,8 @@ async function setAside(context: MaintenanceContext, stack: string, folder: Comp
   const [name, node] = [IsInVolume ? Path : Volume, nodeName(view, nodeId)]
   const keepAs = keptName(IsInVolume ? posix.basename(RealPath) : Volume, 'moved', CarriedAt)
   try {
-    if (view.get('node', nodeId)) await commands.call(nodeId, { kind: 'rename', volume: { name, stamp: '' }, keepAs }, signal)
+    if (view.get('node', nodeId))
+      await commands.call(nodeId, { kind: 'rename', volume: { name, stamp: '' }, keepAs }, signal)
     const record = IsInVolume ? undefined : view.volumeAt(nodeId, Volume)
     if (record) await forgetVolume(context, record)
     await propose(context, (now, at) => {

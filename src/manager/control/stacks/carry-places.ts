@@ -35,20 +35,19 @@ export interface CarryPlace {
 }
 
 /**
- * A folder becomes a volume where it is. A volume returns to the node on which Compose had the folder, if the cluster still has that.
+ * A folder becomes a volume where it is. A volume returns to the node on which Compose had the folder.
  * @param deployed the services that get a new spec afterwards
  * @throws {CodedError} CONFLICT
  */
 export function carryPlace(view: StoreView, stack: string, carry: CarryJson, deployed: readonly string[]): CarryPlace {
   const { Name, Path, IsToVolume } = carry
   const entry = foldersOfStack(view, stack).find((one) => one.Name === Name)
-  if ((entry?.IsInVolume ?? false) === IsToVolume || (entry && entry.Path !== Path))
+  if (entry && (entry.IsInVolume === IsToVolume || entry.Path !== Path))
     throw carryRefusal(carry, 'another command has changed its place meanwhile: repeat this one')
   const related = view.list('volume').filter(({ spec }) => isFolder(spec.Name) && overlaps(spec.Name, Path))
   const claimed = related.filter(({ slots }) => IsToVolume && slots.some((claim) => isClaimOf(stack, claim)))
   const [volume, twin] = view.volumesNamed(carry.Volume)
-  const fallback = IsToVolume || view.get('node', carry.NodeID) ? carry.NodeID : volume?.nodeId
-  const nodeId = claimed[0]?.nodeId ?? fallback ?? carry.NodeID
+  const nodeId = claimed[0]?.nodeId ?? carry.NodeID
   const folders = related.filter((one) => one.nodeId === nodeId && isWithin(one.spec.Name, Path))
   const users = view
     .list('service')
@@ -93,13 +92,16 @@ function recordText(view: StoreView, { carry, volume, folders }: CarryPlace): st
   if (busy) return `${volumeReference(view, busy)} is being moved or restored: wait until that has ended`
   if (!volume || carry.IsToVolume || carry.LeavesVolume) return ''
   const isUnsure = volume.presence === 'missing' || isContested(view, volume) || nodesInDoubt(view, volume).length > 0
-  return isUnsure ? `it may not have the newest data: see ${inlineCommand('volume', 'check')}` : nodeText(view, volume.nodeId)
+  return isUnsure
+    ? `it may not have the newest data: see ${inlineCommand('volume', 'check')}`
+    : nodeText(view, volume.nodeId)
 }
 
 /** Whoever is not deployed again would go on with the outdated side. */
 function otherUserText(view: StoreView, stack: string, place: CarryPlace, deployed: readonly string[]): string {
   const other = place.users.find((name) => !deployed.includes(name))
-  if (other) return `the service ${other} uses it too: deploy that service in the same command, or remove its mount first`
+  if (other)
+    return `the service ${other} uses it too: deploy that service in the same command, or remove its mount first`
   for (const record of place.folders) {
     const claim = record.slots.find((one) => !isClaimOf(stack, one) && !view.byName('service', one.service))
     if (claim)
@@ -123,13 +125,17 @@ export function arrivedFolders(
     .map((one) => ({
       ...withoutLeftover(one),
       ...{ IsInVolume: IsToVolume, Volume, CarriedAt },
-      ...(!IsToVolume && { NodeID: nodeId }),
       ...(one.Name === Name && leftover),
     }))
 }
 
 /** Gives the writers' claims, with their host names and images, to the side that has the data now. */
-export function handOverClaims(view: StoreView, stack: string, place: CarryPlace, context: ReconcileContext): Transaction {
+export function handOverClaims(
+  view: StoreView,
+  stack: string,
+  place: CarryPlace,
+  context: ReconcileContext,
+): Transaction {
   const { carry, nodeId, volume, folders } = place
   const { Path, IsToVolume, Writers } = carry
   const now = formatTime(context.nowMs)
@@ -138,22 +144,35 @@ export function handOverClaims(view: StoreView, stack: string, place: CarryPlace
   const bySlot = new Map([...first, ...former].map((claim) => [`${claim.service}.${claim.slot}`, claim]))
   const slots = [...bySlot.values()]
     .filter(({ service }) => Writers.includes(service))
-    .map(({ service, serviceId, slot, since = now, image, hostname }): VolumeSlot => ({
-      ...{ service, serviceId, slot, stack, since },
-      ...(image !== undefined && { image }),
-      ...(hostname && { hostname }),
-      // The node's last report on the folder is older than the carry.
-      ...(!IsToVolume && { isChosen: true }),
-    }))
+    .map(
+      ({ service, serviceId, slot, since = now, image, hostname }): VolumeSlot => ({
+        ...{ service, serviceId, slot, stack, since },
+        ...(image !== undefined && { image }),
+        ...(hostname && { hostname }),
+        // The node's last report on the folder is older than the carry.
+        ...(!IsToVolume && { isChosen: true }),
+      }),
+    )
   const source = { Path, FolderID: '', Digest: '', Files: 0, SeenAt: now, FilledAt: now }
-  const fields = { slots, ...(IsToVolume ? { source } : { hadContents: true, passedOverFor: undefined, leftBy: undefined }) }
+  const fields = {
+    slots,
+    ...(IsToVolume ? { source } : { hadContents: true, passedOverFor: undefined, leftBy: undefined }),
+  }
   const Name = IsToVolume ? carry.Volume : Path
   const target = view.volumeAt(nodeId, Name)
-  const fresh = { spec: { Name, Labels: IsToVolume ? carry.Labels : {} }, nodeId, presence: 'present', ...fields } as const
+  const fresh = {
+    spec: { Name, Labels: IsToVolume ? carry.Labels : {} },
+    nodeId,
+    presence: 'present',
+    ...fields,
+  } as const
   return [
     ...(IsToVolume ? folders.map(removed) : volume ? [updated(volume, { slots: [] })] : []),
     target
       ? updated(target, fields)
-      : { kind: 'create', object: newVolume(context.random.id(), { ...fresh, storage: IsToVolume ? 'plain' : 'fixed' }) },
+      : {
+          kind: 'create',
+          object: newVolume(context.random.id(), { ...fresh, storage: IsToVolume ? 'plain' : 'fixed' }),
+        },
   ]
 }

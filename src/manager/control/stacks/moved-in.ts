@@ -17,15 +17,18 @@ const MAX_NAME_LENGTH = 253
 
 /** @throws {CodedError} INVALID_PARAMETER, INVALID_ARGUMENT, FAILED_PRECONDITION */
 export async function noteMovedIn(context: ControlContext, stack: string, given: MovedIn): Promise<void> {
-  const problem = stacksProblem([stack])
-  if (problem) throw refusal(problem)
+  checkStackName(stack)
   requireLevel(context.view.cluster(), LEVELS.movedIn, 'a record of what Compose has had')
   checkFolders(given.Folders ?? [])
   checkPorts(given.Ports ?? [])
   checkGuards(given.Guards ?? [])
   await proposeCurrent(context, (view) => {
     const before = view.byName('stack', stack)?.movedIn ?? {}
-    const movedIn = { ...before, ...given }
+    const movedIn = {
+      ...before,
+      ...given,
+      ...(given.Folders && { Folders: given.Folders.map((one) => withCarry(one, before)) }),
+    }
     if (isDeepStrictEqual(movedIn, before)) return undefined
     const record = { name: stack, exceptions: scopeOf(view, stack).exceptions, movedIn }
     return storingStack(view, record, context.objectId, context.clock.wallMs())
@@ -50,7 +53,19 @@ function checkGuards(guards: readonly ComposeGuard[]): void {
     throw invalidArgument(`the NodeID, Networks and Mounts of a guard need 1 to ${MAX_PATH_LENGTH} characters each`)
 }
 
-function checkFolders(folders: readonly ComposeFolder[]): void {
+/** A client that has read the record before a carry must not undo it. But it may give up a folder for an empty volume. */
+function withCarry(given: ComposeFolder, { Folders = [] }: MovedIn): ComposeFolder {
+  const stored = Folders.find(({ Name, Path }) => Name === given.Name && Path === given.Path)
+  if (stored?.Volume === undefined || (given.IsInVolume && !stored.IsInVolume)) return given
+  return { ...stored, ...given, IsFile: stored.IsFile, IsInVolume: stored.IsInVolume }
+}
+
+export function checkStackName(stack: string): void {
+  const problem = stacksProblem([stack])
+  if (problem) throw refusal(problem)
+}
+
+export function checkFolders(folders: readonly ComposeFolder[]): void {
   checkCount('folders from Compose in a project', LIMITS.composeFolders, folders.length)
   for (const { Name, Path, RealPath, NodeID, FolderID } of folders) {
     if (

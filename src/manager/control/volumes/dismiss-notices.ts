@@ -2,10 +2,10 @@
 
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { Transaction } from '../../store/types.ts'
-import { storingFolders, withoutLeftover } from '../../volumes/records/compose-folder-edits.ts'
-import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { updated } from '../../volumes/claims/binding.ts'
+import { storingFolders, withoutLeftover } from '../../volumes/records/compose-folder-edits.ts'
 import { hasLateWrites } from '../../volumes/records/late-writes.ts'
+import { nodeName } from '../../volumes/records/volume-texts.ts'
 import type { ControlContext } from '../context.ts'
 import { findVolume, matchingVolumes } from './volumes.ts'
 

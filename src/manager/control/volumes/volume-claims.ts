@@ -12,7 +12,7 @@ import type { ControlContext } from '../context.ts'
 const MAX_SLOTS = 1_000
 const MAX_PATH_LENGTH = 1_024
 const HOSTNAME = /^[^\s/]{1,255}$/
-const SERVICE_NAME = /^[\w.-]{1,63}$/
+export const SERVICE_NAME = /^[\w.-]{1,63}$/
 
 /**
  * Claims the volume `Name` on `Node` for each of the slots, except for slots that already claim a volume of this name.

@@ -36,7 +36,9 @@ function volumeWay(view: StoreView, { spec, slots }: Volume): readonly string[] 
   const entries = slots.flatMap(({ stack }) => (stack ? foldersOfStack(view, stack) : []))
   const entry = entries.find(({ Path, IsInVolume }) => Path === spec.Name && !IsInVolume)
   if (!entry) return []
-  return [`with \`${entry.Name}: data\` in x-swarmctl.mounts, ${inlineCommand('up')} turns it into a volume, which drains move`]
+  return [
+    `with \`${entry.Name}: data\` in x-swarmctl.mounts, ${inlineCommand('up')} turns it into a volume, which drains move`,
+  ]
 }
 
 /** The label does not untie a folder that another label has backed up. */

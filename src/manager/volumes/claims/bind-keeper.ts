@@ -76,7 +76,9 @@ export class BindKeeper implements Controller {
     const service = view.get('service', serviceId)
     if (!service) return { transactions: [] }
     const edits = new FolderEdits(view, context)
-    const tasks = view.tasksOfService(serviceId).filter((task) => writtenPaths(task).length > 0 && !outdatedSide(view, task))
+    const tasks = view
+      .tasksOfService(serviceId)
+      .filter((task) => writtenPaths(task).length > 0 && !outdatedSide(view, task))
     if (standInOf(service)) {
       for (const task of tasks) claimForReplica(view, edits, task)
       return { transactions: edits.transactions() }

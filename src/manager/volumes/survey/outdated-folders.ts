@@ -19,17 +19,24 @@ import { isKept } from '../records/volume-users.ts'
 
 export function sourceQueries(view: StoreView, node: Node): readonly SourceQuery[] {
   if (!hasFeature(view.cluster(), 'movedIn') || (node.olderLevel ?? Infinity) < LEVELS.movedIn) return []
-  const known = view.list('stack').flatMap(({ name: project, movedIn }) =>
-    (movedIn?.Folders ?? [])
-      .filter(({ IsInVolume, Leftover }) => IsInVolume && Leftover?.NodeID === node.id)
-      .map(({ Volume: volume = '', Path: path }) => ({ volume, project, path, folderId: '', isKnown: true })),
-  )
+  const known = view
+    .list('stack')
+    .flatMap(({ name: project, movedIn }) =>
+      (movedIn?.Folders ?? [])
+        .filter(({ IsInVolume, Leftover }) => IsInVolume && Leftover?.NodeID === node.id)
+        .map(({ Volume: volume = '', Path: path }) => ({ volume, project, path, folderId: '', isKnown: true })),
+    )
   const open = view.list('volume').flatMap((volume) => queryOf(view, volume) ?? [])
   return [...known, ...open].slice(0, MAX_BIND_SOURCES)
 }
 
 /** @param answer the node's, which is not trusted */
-export function outdatedFolderChanges(view: StoreView, node: Node, answer: unknown, context: ReconcileContext): Transaction {
+export function outdatedFolderChanges(
+  view: StoreView,
+  node: Node,
+  answer: unknown,
+  context: ReconcileContext,
+): Transaction {
   const found: readonly (FoundSource | undefined)[] = Array.isArray(answer) ? answer.slice(0, MAX_BIND_SOURCES) : []
   const changed = new Map<string, ComposeFolder[]>()
   for (const { volume, project, isKnown } of sourceQueries(view, node)) {
@@ -62,13 +69,26 @@ function entryOf(view: StoreView, node: Node, project: string, source: FoundSour
   const { volume: Volume } = source
   const [Path, RealPath] = [String(source.path), String(source.realPath)]
   const IsFile = Volume.startsWith(`${project}_file-`)
-  const plain = `./${Volume.slice(project.length).replace(/^_\w+-/, '').replaceAll('.', '/')}`
+  const plain = `./${Volume.slice(project.length)
+    .replace(/^_\w+-/, '')
+    .replaceAll('.', '/')}`
   const Name = [view.volumesNamed(Volume)[0]?.spec.Labels[FILLED_FROM_LABEL] ?? '', String(source.name), plain].find(
-    (name) => name.length <= MAX_BIND_SOURCE_LENGTH && `${project}_${(IsFile ? fileVolume : folderVolume)(name)}` === Volume,
+    (name) =>
+      name.length <= MAX_BIND_SOURCE_LENGTH && `${project}_${(IsFile ? fileVolume : folderVolume)(name)}` === Volume,
   )
   if (!Name || ![Path, RealPath].every(isStorableFolder)) return undefined
   const Leftover = { NodeID: node.id, IsDue: false }
   // The `up` that carries the data back knows what a deployer may do with the folder.
-  const rights = { IsReadOnly: true, IsLocking: true }
-  return { Name, Path, RealPath, NodeID: node.id, IsFile, ...rights, IsInVolume: true, Volume, ...(source.exists && { Leftover }) }
+  const rights = { IsReadOnly: true, IsLocking: false }
+  return {
+    Name,
+    Path,
+    RealPath,
+    NodeID: node.id,
+    IsFile,
+    ...rights,
+    IsInVolume: true,
+    Volume,
+    ...(source.exists && { Leftover }),
+  }
 }

@@ -49,7 +49,8 @@ export function carryRoutes(server: ServerContext<VolumeAccess>): readonly Route
       '/swarmd/stacks/{id}/carry',
       {
         ...common,
-        purpose: "Carries the data of stopped services between Compose's folders and volumes, and renames the outdated side.",
+        purpose:
+          "Carries the data of stopped services between Compose's folders and volumes, and renames the outdated side.",
         answer: 'CarriedJson',
       },
       async (call, state) => {
