@@ -6,6 +6,7 @@ import { loadImages } from '../../lab/engine-api.ts'
 import { buildImages } from '../../lab/images.ts'
 import type { LabHost, Target } from '../../lab/lab-host.ts'
 import { quickOrFull, soakTest, variants } from '../support/soak.ts'
+import { CarriedProject } from './support/carried-project.ts'
 import { Cluster } from './support/cluster.ts'
 import { followComposeGuide } from './support/compose-guide.ts'
 import { ComposeInstallation, WITHOUT_COMPOSE } from './support/compose-installation.ts'
@@ -169,4 +170,36 @@ soakTest('the data of four kinds of mounts moves in, and outlives an update', op
   t.equal(await user.type(`swarmctl compose ${READ}`), 'old new old new old new old new')
   await user.type('swarmctl compose up -d --send ./site')
   t.equal(await user.type(`swarmctl compose exec -T db sh -c 'echo $VERSION $(cat /site/*)'`), '2 second old new')
+})
+
+t.test('x-swarmctl.mounts carries a folder into a volume, and back', options(), async (t) => {
+  await leaveAll(lab)
+  await form('manager')
+  const user = new CarriedProject(t, 'carried', n1, n1)
+  user.choose()
+  await user.runUnderCompose()
+  await user.up()
+  user.choose({ './pgdata': 'data' })
+  t.match(
+    await user.up('--dry-run'),
+    /into the volume carried_dir-pgdata, while these services are stopped: carried_db/,
+  )
+  t.equal(await user.addRow('folder'), 'compose folder')
+
+  t.match(await user.up(), /The outdated \S+pgdata is kept as \S+pgdata.moved-/)
+  t.equal(await user.addRow('volume'), 'compose folder volume')
+  t.match(await user.type('ls'), /^compose.yaml\npgdata.moved-\S+$/)
+  t.match(await user.attempt('swarmctl stack rollback carried'), { code: 1, stderr: /whose data is in the volume/ })
+  user.choose()
+  t.match(await user.up(), /is unchanged/, 'a key that disappears changes nothing')
+
+  user.choose({ './pgdata': 'folder' })
+  await user.up()
+  await user.addRow('back')
+  t.equal(await user.type('xargs < pgdata/rows'), 'compose folder volume back')
+  t.match(
+    await user.type("swarmctl volume ls --format '{{.Name}} {{.State}}'"),
+    /^\S+\/pgdata in use\n\S+moved-\S+ kept$/,
+  )
+  await user.type('swarmctl volume rm --force $(swarmctl volume ls -q | grep moved-)')
 })

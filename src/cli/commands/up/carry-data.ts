@@ -14,7 +14,6 @@ import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { stopInOrder } from '../compose/stop.ts'
-import { stopSeconds } from '../compose/stop-seconds.ts'
 import { setRunning } from '../stack/set-running.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 import { move } from '../volume/transfers.ts'
@@ -124,7 +123,7 @@ function carryOf({ flags, project, change }: DataSite, mounted: MountedPath): Ca
   const { name, path, carry, ofCompose, folder } = mounted
   const Volume = scopedName(change.stack, carry!.volume)
   const within = change.paths.filter((one) => isInFolder(path, one.path))
-  const along = within.filter((one) => one.carry?.volume === carry!.volume)
+  const along = within.filter((one) => (one.carry?.volume ?? one.volume?.name) === carry!.volume)
   const unreplicated = usersOf(change, along).flatMap(({ Name, Mode }) => (Mode?.Replicated ? [] : Name))
   const writers = along.flatMap(({ uses }) => uses.filter(({ mount }) => !mount.read_only))
   const { Path, NodeID } = (folder ?? ofCompose)!
@@ -186,7 +185,7 @@ async function carry(site: DataSite, request: CarryRequest, planned: readonly Pl
     planned.some(({ Users }) => Users.includes(Name)),
   )
   try {
-    if (users.length > 0) await stopInOrder(context, change.stack, users, stopSeconds(flags))
+    if (users.length > 0) await stopInOrder(context, change.stack, users, flags.int('stop-seconds'))
     for (const { Name, Node } of planned) context.stdout.write(`Carrying ${printable(Name)} on ${printable(Node)}\n`)
     const { Notes = [] } = await ask(site, 'carry', request, ` No data was lost: run \`${PROGRAM} up\` again.`)
     for (const note of Notes) context.stdout.write(`${printable(note)}\n`)
