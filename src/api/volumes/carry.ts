@@ -68,7 +68,7 @@ export interface CarrySides {
 export type CarryCommand =
   /** Changes nothing, and returns a `CheckedSides`. Fails if the data cannot be carried. */
   | ({ readonly kind: 'check-carry'; readonly seenMs: number; readonly copies: boolean } & CarrySides)
-  /** Copies the data, and renames what the target had to `keepAs`. The source stays as it is. Nothing may write to either side. */
+  /** Copies the data, and renames what the target had to `keepAs`. The source stays as it is. Nothing may write to either side. Returns the id of a new folder. */
   | ({ readonly kind: 'carry'; readonly labels: Labels; readonly keepAs: string } & CarrySides)
   /** Returns a `FoundSource` for each of the volumes whose folder the node has or had. */
   | { readonly kind: 'find-sources'; readonly volumes: readonly SourceQuery[] }

@@ -10,6 +10,7 @@ import type { CarryCommand, CheckedSides } from '../../api/volumes/carry.ts'
 import { unpacked } from '../../api/volumes/lineage.ts'
 import { downloadId } from '../../api/volumes/restore.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { folderIdOf } from '../../lib/files/folder-id.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { tryWithin } from '../../lib/time/time-limit.ts'
@@ -49,7 +50,7 @@ export class FolderCarrier {
   apply(command: CarryCommand, signal: AbortSignal): Promise<unknown> {
     if (command.kind === 'find-sources') return findSources(this.#options.engine, command.volumes)
     if (command.kind === 'check-carry') return this.#check(command)
-    return this.#options.locks.volumes([command.volume.name], () =>
+    return this.#options.locks.volumes<unknown>([command.volume.name], () =>
       command.isToVolume ? this.#toVolume(command, signal) : this.#toFolder(command, signal),
     )
   }
@@ -125,7 +126,7 @@ export class FolderCarrier {
     })
   }
 
-  async #toFolder(command: Command<'carry'>, signal: AbortSignal): Promise<void> {
+  async #toFolder(command: Command<'carry'>, signal: AbortSignal): Promise<string> {
     const { folder, isFile, volume, keepAs } = command
     const { catalog, disk, random, onRemoval } = this.#options
     const source = join(await catalog.directoryOf(volume), isFile ? basename(folder) : '')
@@ -140,6 +141,7 @@ export class FolderCarrier {
       signal.throwIfAborted()
       await folders.install(id, keepAs)
       onRemoval?.()
+      return folderIdOf(folder)
     } finally {
       await folders.drop(id).finally(() => this.#downloads.delete(id))
     }

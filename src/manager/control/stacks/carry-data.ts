@@ -25,6 +25,7 @@ import { arrivedFolders, type CarryPlace, carryPlace, carryRefusal, handOverClai
 import { checkFolders, checkStackName } from './moved-in.ts'
 
 const SIZE_AGE_MS = 5_000
+const MAX_ID_LENGTH = 64
 
 /** Changes nothing. @throws {CodedError} INVALID_ARGUMENT, FAILED_PRECONDITION, CONFLICT */
 export async function planCarries(
@@ -82,6 +83,7 @@ export async function carryData(
     )
   })
   const notes: string[] = []
+  const folderIds = new Map<string, string>()
   for (const place of places.filter(copies)) {
     const { carry, nodeId } = place
     const { realPath, replaces } = checked.get(carry)!
@@ -91,9 +93,10 @@ export async function carryData(
       formatTime(clock.wallMs()),
     )
     const command = { kind: 'carry', ...sidesOf(place), labels: carry.Labels, keepAs } as const
-    await commands.call(nodeId, command, signal).catch((error: unknown) => {
+    const folderId = await commands.call(nodeId, command, signal).catch((error: unknown) => {
       throw carryRefusal(carry, `on node ${nodeName(view, nodeId)}, ${errorMessage(error)}`)
     })
+    if (typeof folderId === 'string') folderIds.set(carry.Name, folderId.slice(0, MAX_ID_LENGTH))
     if (carry.IsToVolume) await surveyor.survey(nodeId, SIZE_AGE_MS, signal)
     const [had, kept] = carry.IsToVolume
       ? [carry.Volume, keepAs]
@@ -109,7 +112,7 @@ export async function carryData(
         throw carryRefusal(carry, 'it was moved or restored meanwhile: repeat the command')
       requireUnused(now, place, startIndex)
       const renames = !carry.KeepsFolder && checked.get(carry)!.fixed === ''
-      return arrivedFolders(foldersOfStack(now, stack), place, renames, formatTime(at.nowMs))
+      return arrivedFolders(foldersOfStack(now, stack), place, renames, formatTime(at.nowMs)).map((one) => ({ ...one, FolderID: folderIds.get(one.Name) ?? '' }))
     })
     return [
       ...storingFolders(now, stack, entries, at),
@@ -141,7 +144,7 @@ function placesOf(
 
 /** The `up` that mounts the folder notes what a deployer may do with it. */
 function entryOf({ Name, Path, NodeID, IsFile, Volume, IsToVolume }: CarryJson, RealPath: string): ComposeFolder {
-  const entry = { Name, Path, RealPath, NodeID, IsFile, IsReadOnly: true, IsLocking: false, IsInVolume: !IsToVolume }
+  const entry = { Name, Path, RealPath, FolderID: '', NodeID, IsFile, IsReadOnly: true, IsLocking: false, IsInVolume: !IsToVolume }
   return IsToVolume ? entry : { ...entry, Volume, Leftover: { NodeID, IsDue: false } }
 }
 

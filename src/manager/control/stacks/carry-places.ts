@@ -156,7 +156,8 @@ export function handOverClaims(
   const source = { Path, FolderID: '', Digest: '', Files: 0, SeenAt: now, FilledAt: now }
   const fields = {
     slots,
-    ...(IsToVolume ? { source } : { hadContents: true, passedOverFor: undefined, leftBy: undefined }),
+    source,
+    ...(!IsToVolume && { hadContents: true, passedOverFor: undefined, leftBy: undefined }),
   }
   const Name = IsToVolume ? carry.Volume : Path
   const target = view.volumeAt(nodeId, Name)

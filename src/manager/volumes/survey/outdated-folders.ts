@@ -84,6 +84,7 @@ function entryOf(view: StoreView, node: Node, project: string, source: FoundSour
     Name,
     Path,
     RealPath,
+    FolderID: '',
     NodeID: node.id,
     IsFile,
     ...rights,
