@@ -17,7 +17,8 @@ const options = () => ({ timeout: 900_000, skip: WITHOUT_COMPOSE })
 const UP = 'swarmctl up --resolve-image never'
 
 t.setTimeout(3_000_000)
-const lab = await namedLab(t, LAB_NAME, { managers: 1, workers: 1 })
+// A file, or a folder inside another, needs Engine 26 in a volume.
+const lab = await namedLab(t, LAB_NAME, { managers: 1, workers: 1, engines: { n1: 'trixie', n2: 'trixie' } })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const current = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
 const released = await releasedPrograms(LAST_RELEASE)
@@ -170,6 +171,19 @@ t.test('a mount point stays and is reported, and takes the data back once it is 
   await user.up()
   t.equal(await user.addRow('folder'), 'compose volume folder')
   t.equal(await user.type('ls -A disk; swarmctl down >/dev/null; umount -l pgdata'), 'rows')
+})
+
+t.test('a link stays, and its target is carried', options(), async (t) => {
+  const user = await onWorker(t, 'linked')
+  user.choose({ './pgdata': 'data' })
+  await user.type('mkdir ../disk; ln -s ../disk pgdata')
+  await user.runUnderCompose()
+  t.match(await user.up(), /is kept as \S+disk.moved-/)
+  await user.addRow('volume')
+  user.choose({ './pgdata': 'folder' })
+  await user.up()
+  await user.addRow('folder')
+  t.equal(await user.type('test -L pgdata; xargs < ../disk/rows'), 'compose volume folder')
 })
 
 t.test('after down, the user chooses between a changed folder and the volume', options(), async (t) => {

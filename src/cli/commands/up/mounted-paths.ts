@@ -18,6 +18,7 @@ import { scopedName } from '../../compose/names.ts'
 import { ComposeError } from '../../compose/node.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { mayExist } from '../stack/data-archive.ts'
 import { type ComposeMount, type FolderPlace, mountedPlace, overlappingPlace } from './compose-folders.ts'
 import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
 
@@ -95,7 +96,7 @@ export function mountedPaths(
   const named = namedVolumes(model, project)
   for (const path of named.keys()) if (!chosen.has(path)) chosen.set(path, 'data')
   const recorded = ({ name }: Source): ComposeFolder | undefined => deployed.folders.find(({ Name }) => Name === name)
-  const sources = sourcesOf(model, project, chosen).map(
+  const sources = sourcesOf(model, project, chosen, deployed).map(
     (source): Source =>
       source.found === 'nothing' && (deployed.hasVolume(fileVolume(source.name)) || recorded(source)?.IsFile)
         ? { ...source, found: 'empty file' }
@@ -135,7 +136,8 @@ export function mountedPaths(
   const placed = withPlaces(judged, { model, project, deployed, chosen, named })
   for (const [at, one] of placed.entries()) {
     const source = sources[at]!
-    if (one.kind !== 'node' && !one.folder) checkSource(source, chosen.get(source.path), project, deployed)
+    if (one.kind !== 'node' && !one.folder && !one.ofCompose)
+      checkSource(source, chosen.get(source.path), project, deployed)
     if (!one.isChosen) refuseChange(source, one, model, project, deployed)
   }
   return placed
@@ -232,7 +234,12 @@ function namedVolumes(model: ComposeModel, project: Project): ReadonlyMap<string
   return new Map(entries)
 }
 
-function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<string, ChosenKind>): readonly Source[] {
+function sourcesOf(
+  model: ComposeModel,
+  project: Project,
+  chosen: ReadonlyMap<string, ChosenKind>,
+  { folders }: Deployed,
+): readonly Source[] {
   const binds = [...model.services].flatMap(([service, { volumes = [] }]) =>
     volumes.filter(({ type }) => type === 'bind').map((mount): PathUse => ({ service, mount })),
   )
@@ -243,7 +250,9 @@ function sourcesOf(model: ComposeModel, project: Project, chosen: ReadonlyMap<st
     const isLocal = isOwn || written !== undefined || (IS_WINDOWS && !path.startsWith('/'))
     const name = isLocal ? shownPath(path, project, !isOwn && written?.startsWith('~') === true) : path
     const isRead = chosen.has(path) ? chosen.get(path) !== 'node' : isLocal
-    return { path, name, isLocal, uses, found: isRead ? examine(path, uses[0]!) : 'nothing' }
+    // A carry or a move renames the target of a link.
+    const isRenamed = folders.some(({ Name }) => Name === name) && !mayExist(path)
+    return { path, name, isLocal, uses, found: isRead && !isRenamed ? examine(path, uses[0]!) : 'nothing' }
   })
   return sources.sort((a, b) => compareText(a.name, b.name))
 }

@@ -112,7 +112,10 @@ export async function carryData(
         throw carryRefusal(carry, 'it was moved or restored meanwhile: repeat the command')
       requireUnused(now, place, startIndex)
       const renames = !carry.KeepsFolder && checked.get(carry)!.fixed === ''
-      return arrivedFolders(foldersOfStack(now, stack), place, renames, formatTime(at.nowMs)).map((one) => ({ ...one, FolderID: folderIds.get(one.Name) ?? '' }))
+      return arrivedFolders(foldersOfStack(now, stack), place, renames, formatTime(at.nowMs)).map((one) => ({
+        ...one,
+        FolderID: folderIds.get(one.Name) ?? '',
+      }))
     })
     return [
       ...storingFolders(now, stack, entries, at),
@@ -144,7 +147,17 @@ function placesOf(
 
 /** The `up` that mounts the folder notes what a deployer may do with it. */
 function entryOf({ Name, Path, NodeID, IsFile, Volume, IsToVolume }: CarryJson, RealPath: string): ComposeFolder {
-  const entry = { Name, Path, RealPath, FolderID: '', NodeID, IsFile, IsReadOnly: true, IsLocking: false, IsInVolume: !IsToVolume }
+  const entry = {
+    Name,
+    Path,
+    RealPath,
+    FolderID: '',
+    NodeID,
+    IsFile,
+    IsReadOnly: true,
+    IsLocking: false,
+    IsInVolume: !IsToVolume,
+  }
   return IsToVolume ? entry : { ...entry, Volume, Leftover: { NodeID, IsDue: false } }
 }
 

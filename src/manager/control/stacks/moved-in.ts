@@ -57,7 +57,13 @@ function checkGuards(guards: readonly ComposeGuard[]): void {
 function withCarry(given: ComposeFolder, { Folders = [] }: MovedIn): ComposeFolder {
   const stored = Folders.find(({ Name, Path }) => Name === given.Name && Path === given.Path)
   if (stored?.Volume === undefined || (given.IsInVolume && !stored.IsInVolume)) return given
-  return { ...stored, ...given, FolderID: stored.FolderID || given.FolderID, IsFile: stored.IsFile, IsInVolume: stored.IsInVolume }
+  return {
+    ...stored,
+    ...given,
+    FolderID: stored.FolderID || given.FolderID,
+    IsFile: stored.IsFile,
+    IsInVolume: stored.IsInVolume,
+  }
 }
 
 export function checkStackName(stack: string): void {
