@@ -18,7 +18,7 @@ const UP = 'swarmctl up --resolve-image never'
 
 t.setTimeout(3_000_000)
 // A file, or a folder inside another, needs Engine 26 in a volume.
-const lab = await namedLab(t, LAB_NAME, { managers: 1, workers: 1, engines: { n1: 'trixie', n2: 'trixie' } })
+const lab = await namedLab(t, LAB_NAME, { managers: 1, workers: 1, engines: { n1: 'sid', n2: 'sid' } })
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
 const current = readState(lab.dir)?.hosts[0]?.swarmd ?? {}
 const released = await releasedPrograms(LAST_RELEASE)

@@ -9,8 +9,8 @@ import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { oneOffJobs } from '../stack/helper-services.ts'
 import { plannedFilters } from '../stack/stack-objects.ts'
-import { oneOffJobs } from './helper-services.ts'
 import { deployedServices, type Selection } from './services.ts'
 
 export interface ProjectContainer {

@@ -3,7 +3,7 @@
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { Flags } from '../../line/flags.ts'
-import { oneOffJobs } from './helper-services.ts'
+import { oneOffJobs } from '../stack/helper-services.ts'
 import { killOneOffs } from './kill-one-offs.ts'
 import { sendSignal } from './kill-signal.ts'
 import { wantsOrphansRemoved } from './remove-orphans.ts'

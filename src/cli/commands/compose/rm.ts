@@ -7,10 +7,10 @@ import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { confirm } from '../../prompts.ts'
 import { removeServices } from '../stack/stack-objects.ts'
+import { stopInOrder } from '../stack/stop-in-order.ts'
 import { anonymousOf, type IsDoomed } from './doomed-volumes.ts'
 import { removeVolumes, requireVolumeRights } from './remove-volumes.ts'
 import { servicesToEnd } from './services.ts'
-import { stopInOrder } from './stop.ts'
 import { warnOfUnconfirmed } from './warn-of-unconfirmed.ts'
 
 const RETRY = { everyMs: 1_000, withinMs: 10_000 }

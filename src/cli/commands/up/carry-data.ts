@@ -13,9 +13,9 @@ import { noteMovedIn, readMovedIn } from '../../docker/moved-in.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { stopInOrder } from '../compose/stop.ts'
 import { setRunning } from '../stack/set-running.ts'
 import { stackServices } from '../stack/stack-objects.ts'
+import { stopInOrder } from '../stack/stop-in-order.ts'
 import { move } from '../volume/transfers.ts'
 import type { DataSite } from './data-site.ts'
 import { isFile, type MountedPath } from './mounted-paths.ts'
@@ -188,7 +188,7 @@ async function carry(site: DataSite, request: CarryRequest, planned: readonly Pl
     if (users.length > 0) await stopInOrder(context, change.stack, users, flags.int('stop-seconds'))
     for (const { Name, Node } of planned) context.stdout.write(`Carrying ${printable(Name)} on ${printable(Node)}\n`)
     const { Notes = [] } = await ask(site, 'carry', request, ` No data was lost: run \`${PROGRAM} up\` again.`)
-    for (const note of Notes) context.stdout.write(`${printable(note)}\n`)
+    for (const note of Notes) context.stdout.write(context.pasteable(`${printable(note)}\n`))
   } catch (error) {
     // This is safe even if the data has arrived, because a task then waits for its new spec.
     for (const service of users.filter(({ StoppedAt }) => !StoppedAt))
