@@ -173,6 +173,20 @@ t.test('a mount point stays and is reported, and takes the data back once it is 
   t.equal(await user.type('ls -A disk; swarmctl down >/dev/null; umount -l pgdata'), 'rows')
 })
 
+t.test('a program of the host that writes fails the copy, and the service starts again', options(), async (t) => {
+  const user = await onWorker(t, 'written')
+  user.choose()
+  await user.runUnderCompose()
+  await user.up()
+  user.choose({ './pgdata': 'data' })
+  const writing = 'while :; do touch pgdata/log; sleep 0.01; done & trap "kill $!" EXIT'
+  t.match(await user.attempt(`${writing}; ${UP}`), { code: 1, stderr: /has changed while it was copied/ })
+  const runs = async (): Promise<boolean> => (await user.attempt('swarmctl exec written_db -- true')).code === 0
+  await cluster.waitFor('the service', runs, WAIT_MS)
+  await user.addRow('folder')
+  t.equal(await user.type('xargs < pgdata/rows'), 'compose folder')
+})
+
 t.test('a link stays, and its target is carried', options(), async (t) => {
   const user = await onWorker(t, 'linked')
   user.choose({ './pgdata': 'data' })
