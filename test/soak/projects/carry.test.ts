@@ -15,6 +15,8 @@ import { LAST_RELEASE, releasedPrograms } from '../../support/released-build.ts'
 const WAIT_MS = 180_000
 const options = () => ({ timeout: 900_000, skip: WITHOUT_COMPOSE })
 const UP = 'swarmctl up --resolve-image never'
+/** Their copy takes long enough for something to happen meanwhile. */
+const MANY_FILES = 'echo compose > /data/rows; mkdir /data/many; cd /data/many; seq 30000 | xargs touch'
 
 t.setTimeout(3_000_000)
 // A file, or a folder inside another, needs Engine 26 in a volume.
@@ -176,7 +178,7 @@ t.test('a mount point stays and is reported, and takes the data back once it is 
 t.test('a program of the host that writes fails the copy, and the service starts again', options(), async (t) => {
   const user = await onWorker(t, 'written')
   user.choose()
-  await user.runUnderCompose()
+  await user.runUnderCompose(MANY_FILES)
   await user.up()
   user.choose({ './pgdata': 'data' })
   const writing = 'while :; do touch pgdata/log; sleep 0.01; done & trap "kill $!" EXIT'
@@ -215,7 +217,7 @@ t.test('after down, the user chooses between a changed folder and the volume', o
 t.test('a carry that a killed client or a reboot interrupts ends with the next up', options(), async (t) => {
   const user = await onWorker(t, 'cut')
   user.choose()
-  await user.runUnderCompose('echo compose > /data/rows; mkdir /data/many; cd /data/many; seq 30000 | xargs touch')
+  await user.runUnderCompose(MANY_FILES)
   await user.up()
   const rows = ['compose']
   for (const kind of ['data', 'folder']) {
