@@ -81,7 +81,9 @@ t.test('a file and nested folders say data at the move, and return from another 
   user.write({ 'app.db': '' })
   user.choose({ './pgdata': 'data', './app.db': 'data' })
   const odd = 'ln /data/rows /data/hard; ln -s rows /data/soft; chown 70:71 /data /app.db; chmod 2750 /data'
-  await user.runUnderCompose(`echo compose | tee /data/rows /wal/rows /app.db; ${odd}; touch -d "2020-01-01 00:00:00" /data/rows`)
+  await user.runUnderCompose(
+    `echo compose | tee /data/rows /wal/rows /app.db; ${odd}; touch -d "2020-01-01 00:00:00" /data/rows`,
+  )
   const facts =
     'stat -c "%n %u:%g %a %h %F" /data /data/rows /data/soft /app.db; stat -c %Y /data/rows; cat /wal/rows /app.db'
   t.match(await user.up(), /pgdata \(\d+B\) is carried from \S+ on n2 into the volume nested_dir-pgdata\./)
