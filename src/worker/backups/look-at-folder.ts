@@ -7,7 +7,7 @@ import { backendOf, type KnownRepository } from '../../api/backups/repository-ac
 import { overlaps } from '../../api/mounts/bind-sources.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
-import { resolved } from '../volumes/host-folders.ts'
+import { resolved } from '../../lib/files/resolved.ts'
 import { startProgram } from '../volumes/program.ts'
 
 export interface OwnFiles {

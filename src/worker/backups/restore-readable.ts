@@ -5,7 +5,7 @@ import { lstat, realpath, rename, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { RepositoryDamage, repositoryError } from '../../api/backups/repository-errors.ts'
 import { DAMAGED_SUFFIX } from '../../api/messages/backup-commands.ts'
-import { orIfAbsent } from '../volumes/directories.ts'
+import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
 import { IGNORED_FILE } from './restic-failure.ts'
 import { damageIn, type ResticCall, type ResticSession, runCheck } from './restic-session.ts'
 

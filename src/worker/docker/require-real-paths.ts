@@ -3,9 +3,9 @@
 
 import { join, relative } from 'node:path/posix'
 import type { RealPath } from '../../api/worker-task.ts'
+import { resolved } from '../../lib/files/resolved.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { taskFailed } from '../executor.ts'
-import { resolved } from '../volumes/host-folders.ts'
 
 /** @throws {CodedError} TASK_FAILED */
 export async function requireRealPaths(expected: readonly RealPath[] = []): Promise<void> {

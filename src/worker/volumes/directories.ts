@@ -5,6 +5,7 @@ import { existsSync, type StatsFs } from 'node:fs'
 import { opendir, readFile, rename, statfs } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { CodedError, errorCode } from '../../lib/errors.ts'
+import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { runProgram, startProgram } from './program.ts'
@@ -33,16 +34,6 @@ export async function moveTree(from: string, to: string): Promise<void> {
     await runProgram('cp', ['-a', '--', from, beside])
     await syncDisk(beside)
     await rename(beside, to)
-  }
-}
-
-/** Returns the operation's result, or `absent` if the file or directory does not exist. */
-export async function orIfAbsent<T>(operation: Promise<T>, absent: T): Promise<T> {
-  try {
-    return await operation
-  } catch (error) {
-    if (errorCode(error) === 'ENOENT' || errorCode(error) === 'ENOTDIR') return absent
-    throw error
   }
 }
 

@@ -8,9 +8,10 @@ import type { ComparedFilesJson, CompareFilesRequest } from '../../api/volumes/j
 import { CodedError } from '../../lib/errors.ts'
 import { decodeName, fsPath } from '../../lib/files/byte-names.ts'
 import { fileDigest } from '../../lib/files/file-digest.ts'
+import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { hasChangedSince, orIfAbsent } from './directories.ts'
+import { hasChangedSince } from './directories.ts'
 
 /** One comparison reads this much at most. Further files are compared by their size and time. */
 const READ_BYTES = 256 * 1024 * 1024

@@ -5,7 +5,8 @@ import { mayBeOfMachine } from '../../api/mounts/machine-folders.ts'
 import { pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Spared } from '../../api/volumes/restore.ts'
 import { CodedError } from '../../lib/errors.ts'
-import { mountWithin, resolved } from './host-folders.ts'
+import { resolved } from '../../lib/files/resolved.ts'
+import { mountWithin } from './host-folders.ts'
 import { hasOwnFiles } from './mount-point.ts'
 
 export type FilesInPlace =

@@ -5,10 +5,10 @@ import { relative } from 'node:path'
 import type { FoundSource, SourceQuery } from '../../api/volumes/carry.ts'
 import { fileVolume, folderVolume } from '../../api/volumes/project-names.ts'
 import { folderIdOf } from '../../lib/files/folder-id.ts'
+import { resolved } from '../../lib/files/resolved.ts'
 import { isOnNetwork, parseMountTable } from '../docker/bind-probe.ts'
 import { TASK_ID_LABEL } from '../docker/container-body.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
-import { resolved } from './host-folders.ts'
 
 const PROJECT = 'com.docker.compose.project'
 

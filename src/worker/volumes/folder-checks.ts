@@ -9,12 +9,14 @@ import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
 import type { Command } from '../../api/volumes/commands.ts'
 import type { FoundFolder, Ownership } from '../../api/volumes/folder-moves.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
+import { resolved } from '../../lib/files/resolved.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { tryWithin } from '../../lib/time/time-limit.ts'
 import { isOnNetwork, type MountedFileSystem, parseMountTable } from '../docker/bind-probe.ts'
-import { isEmpty, measureTree, orIfAbsent, reserveBytes } from './directories.ts'
-import { mountWithin, resolved } from './host-folders.ts'
+import { isEmpty, measureTree, reserveBytes } from './directories.ts'
+import { mountWithin } from './host-folders.ts'
 
 /** A user waits for the answer. Without a size, a full disk still ends the move while the tasks run. */
 export const MEASURE_WITHIN_MS = 10_000

@@ -2,8 +2,8 @@
 // folder, so the switch is two renames on one file system, and the former contents stay.
 
 import { existsSync } from 'node:fs'
-import { chmod, chown, lstat, mkdir, readFile, readlink, realpath, rename, rm } from 'node:fs/promises'
-import { basename, dirname, join, resolve } from 'node:path'
+import { chmod, chown, lstat, mkdir, readFile, rename, rm } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import { VOLUME_FOLDER } from '../../api/messages/backup-commands.ts'
 import { isSystemPath, isWithin, overlaps } from '../../api/mounts/bind-sources.ts'
 import { isStorableFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
@@ -15,9 +15,10 @@ import { CodedError } from '../../lib/errors.ts'
 import { syncFolder, writeFileDurably } from '../../lib/files/durable-file.ts'
 import { parseMounts } from '../../lib/files/mount-table.ts'
 import { namesIn } from '../../lib/files/names-in.ts'
+import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
+import { resolved } from '../../lib/files/resolved.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import {
-  orIfAbsent,
   type Room,
   removeTree,
   restoreReserveBytes,
@@ -39,7 +40,6 @@ export interface FolderDownload {
 const COMPLETE = 'complete'
 /** A download within a mount point is noted as that of this entry, beside which it lies. */
 const WITHIN = `${DOWNLOAD_PREFIX}within`
-const MAX_LINKS = 8
 /** marks the download of a single file */
 const IS_FILE = 'is-file'
 /** A single file travels as a folder with this one entry. */
@@ -254,15 +254,6 @@ export async function resolveFolder(name: string, engineRoot: string): Promise<s
   if (found && !found.isDirectory() && !found.isFile())
     throw new CodedError('CONFLICT', `${path} is no folder or file: make the mount read-only, or ${remedy}`)
   return path
-}
-
-/** Also follows a link that leads nowhere, as after a move has renamed its folder. */
-export async function resolved(path: string, links = 0): Promise<string> {
-  const real = await orIfAbsent(realpath(path), undefined)
-  if (real) return real
-  const parent = await resolved(dirname(path), links)
-  const link = links < MAX_LINKS ? await orIfAbsent(readlink(path), undefined) : undefined
-  return link === undefined ? join(parent, basename(path)) : resolved(resolve(parent, link), links + 1)
 }
 
 /** A mount point cannot be renamed, and a mount below the folder would go with the former contents. */

@@ -6,8 +6,8 @@ import { lstat, lutimes, rm, writeFile } from 'node:fs/promises'
 import type { Duplex } from 'node:stream'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
+import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
 import { compareVersions } from '../../lib/text/compare-versions.ts'
-import { orIfAbsent } from './directories.ts'
 import { runProgram, startProgram } from './program.ts'
 
 /** The oldest supported version of rsync: the first that compares file times in nanoseconds. */
