@@ -69,5 +69,7 @@ export function encryptionComplaints(view: StoreView): readonly string[] {
   const isBlocked = ({ status, dataPath }: Node) =>
     status.state !== 'ready' || dataPath?.encryption?.trial?.narrow.length
   const hasCause = IsWanted && view.list('node').some(isBlocked)
-  return Stage === (IsWanted ? 'on' : 'off') || hasCause ? [] : [`encryption stays at ${Stage}: ${Obstacles.join('; ')}`]
+  return Stage === (IsWanted ? 'on' : 'off') || hasCause
+    ? []
+    : [`encryption stays at ${Stage}: ${Obstacles.join('; ')}`]
 }

@@ -93,7 +93,10 @@ t.test('a node that joins behind a closed firewall gets tasks when it opens', as
 
 t.test('a node without WireGuard is told why it gets no tasks, and `off` ends that', async (t) => {
   const path = join(n2.paths.dir, 'without-wireguard')
-  await shell(n2, `mkdir ${path} && ln -sf /usr/bin/* ${path} && ln -sf /usr/sbin/* ${path} && rm -f ${path}/wg ${path}/wireguard-go`)
+  await shell(
+    n2,
+    `mkdir ${path} && ln -sf /usr/bin/* ${path} && ln -sf /usr/sbin/* ${path} && rm -f ${path}/wg ${path}/wireguard-go`,
+  )
   await n2.restartSwarmd({ env: { PATH: path } })
   t.match(await joinAnew(), 'this node gets no tasks')
   await listed(/n2 gets no tasks.*\n.*cannot encrypt/)

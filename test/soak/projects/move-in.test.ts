@@ -225,25 +225,33 @@ t.test('a renamed project names the data that it has left, and the advice brings
   t.notMatch(await user.type('swarmctl status || :'), 'sales_db has started')
 })
 
-t.test('another checkout names the folder of Compose, and the advice brings its data back', OPTIONS, async (t) => {
-  const user = installation(t, 'checkout', n1)
-  const file = `name: checkout\nservices: {db: {${BOX}, volumes: [./data:/data]}}`
-  user.write({ 'compose.yaml': file, 'clone/compose.yaml': file, 'clone/data/seed': 'seed' })
-  await user.type(`docker compose up -d; docker ${inDb('echo today > /data/rows')}; docker compose stop`)
-  t.notMatch(await user.type('swarmctl up --dry-run --require-compose-data 2>&1'), 'would start on the new volume')
-  t.match(await user.attempt('cd clone; swarmctl up --require-compose-data'), { code: 3, stderr: /Compose had in/ })
-  const output = await user.type('cd clone; swarmctl up -q 2>&1 | tail -3')
-  t.match(output, /^WARNING: checkout_db starts .* that Compose had in \S+\/data on n1/)
-  const isHinted = async () => (await user.type('swarmctl status || :')).includes('checkout_db has started')
-  t.ok(await isHinted())
-  await user.type('mv data away')
-  await user.type(
-    `timeout ${WAIT_MS / 1000} sh -c 'while swarmctl status | grep -q "checkout_db has started"; do sleep 1; done'`,
-  )
-  await user.type(`mv away data; ${advised(output, 'To get that data back')}`)
-  t.equal(await user.type(`cd clone; swarmctl up -q >/dev/null; swarmctl ${inDb('cat /data/*')}`), 'today')
-  t.notOk(await isHinted())
-})
+t.test(
+  'another checkout names a folder of Compose that it cannot keep, and the advice brings its data back',
+  OPTIONS,
+  async (t) => {
+    const user = installation(t, 'checkout', n1)
+    const file = `name: checkout\nservices: {db: {${BOX}, volumes: [./data:/data]}}`
+    user.write({
+      'compose.yaml': file,
+      'clone/compose.yaml': file.replace('./data', './rows'),
+      'clone/rows/seed': 'seed',
+    })
+    await user.type(`docker compose up -d; docker ${inDb('echo today > /data/rows')}; docker compose stop`)
+    t.notMatch(await user.type('swarmctl up --dry-run --require-compose-data 2>&1'), 'would start on the new volume')
+    t.match(await user.attempt('cd clone; swarmctl up --require-compose-data'), { code: 3, stderr: /Compose had in/ })
+    const output = await user.type('cd clone; swarmctl up -q 2>&1 | tail -3')
+    t.match(output, /^WARNING: checkout_db starts .* that Compose had in \S+\/data on n1/)
+    const isHinted = async () => (await user.type('swarmctl status || :')).includes('checkout_db has started')
+    t.ok(await isHinted())
+    await user.type('mv data away')
+    await user.type(
+      `timeout ${WAIT_MS / 1000} sh -c 'while swarmctl status | grep -q "checkout_db has started"; do sleep 1; done'`,
+    )
+    await user.type(`mv away data; ${advised(output, 'To get that data back')}`)
+    t.equal(await user.type(`cd clone; swarmctl up -q >/dev/null; swarmctl ${inDb('cat /data/*')}`), 'today')
+    t.notOk(await isHinted())
+  },
+)
 
 t.test(
   'ports stay on the node of Compose through down and a deployer, until the label opens them',

@@ -1,11 +1,10 @@
-// The hosts of a lab share the machine's files. This gives each one its own disk at one path, as real servers have at /srv.
+// Compose projects on hosts that each have a disk of their own.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { LabHost } from '../../../lab/lab-host.ts'
-import { projectRoot } from '../../../lab/layout.ts'
 import { ComposeInstallation } from '../../e2e/support/compose-installation.ts'
+import { HostDisks } from '../volumes/host-disks.ts'
 
 export interface OwnDisks {
   /** where each host has its disk */
@@ -16,21 +15,15 @@ export interface OwnDisks {
 
 /** @param hosts the first is the manager */
 export async function ownDisks(t: Pick<Test, 'teardown'>, hosts: readonly LabHost[]): Promise<OwnDisks> {
-  const root = mkdtempSync(join(projectRoot, '.build/own-disks-'))
-  t.teardown(() => rmSync(root, { recursive: true }))
-  const [srv, manager] = [join(root, 'srv'), hosts[0]!]
-  mkdirSync(srv)
-  for (const host of hosts) {
-    mkdirSync(join(root, host.name))
-    await host.exec(['mount', '--bind', join(root, host.name), srv])
-  }
+  const [disks, manager] = [new HostDisks(t), hosts[0]!]
+  for (const host of hosts) await disks.mount(host)
   return {
-    srv,
+    srv: disks.srv,
     checkout: (test, path, files, host = manager) => {
       const project = new ComposeInstallation(test, '', host, manager)
-      project.folder = join(root, host.name, path)
+      project.folder = disks.of(host, path)
       project.write(files)
-      project.folder = join(srv, path)
+      project.folder = join(disks.srv, path)
       return project
     },
   }
