@@ -1,5 +1,6 @@
 // What a deployer may not write, through the API: each request is refused, changes nothing, and leaves an audit record.
 
+import { posix } from 'node:path'
 import t, { type Test } from 'tap'
 import { decodeLogin, encodeLogin } from '../../src/api/images/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -459,4 +460,34 @@ t.test('case 31: nothing commits after the right or the exception is gone', asyn
     await create(api, 'service', shop('new', kind === 'stack' ? bind('/srv/shop') : {})).catch(() => {})
     t.equal(cluster.store.byName('service', 'shop_new'), undefined, kind)
   }
+})
+
+t.test("a deployer may mount exactly the stack's folders from Compose", async (t) => {
+  const api = await deployerApi(t)
+  const folder = (Name: string, Path: string, more = {}): object => ({
+    Name,
+    Path,
+    RealPath: Path,
+    NodeID: 'n',
+    ...more,
+  })
+  const Folders = [
+    folder('./data', '/root/shop/data'),
+    folder('./seen', '/root/shop/seen', { IsReadOnly: true }),
+    folder('./site', '/root/shop/site', { IsLocking: true }),
+    folder('./link', '/root/shop/link', { RealPath: '/etc' }),
+    folder('./gone', '/root/shop/gone', { IsInVolume: true }),
+    folder('~/.ssh', '/root/.ssh'),
+  ]
+  await accepted(t, api.admin.ask('POST', '/swarmd/stacks/shop/moved-in', { body: { Folders } }))
+  await accepted(t, create(api, 'service', shop('own', bind('/root/shop/data'))))
+  for (const name of ['data/sub', 'other', 'seen', 'site', 'link', 'gone', '../.ssh'])
+    await refused(t, api, 'bind-mount', () =>
+      create(api, 'service', shop('new', bind(posix.resolve('/root/shop', name)))),
+    )
+  const allow = (path: string): Promise<Answer> =>
+    api.admin.ask('POST', '/swarmd/stacks/shop/allow', { body: { Folders: [path] } })
+  for (const path of ['/root/.ssh', '/root/shop/link']) await harmless(t, api, () => allow(path))
+  await accepted(t, allow('/root/shop/site'))
+  await accepted(t, create(api, 'service', shop('site', bind('/root/shop/site'))))
 })

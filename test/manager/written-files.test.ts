@@ -46,7 +46,7 @@ t.test('only the replica that has written is tied, without a restart, and client
     c
       .running('db')
       .map(({ slot }) => slot)
-      .sort(),
+      .sort((a, b) => a - b),
     [2, 3],
   )
   t.match(waitText(c), 'db.written.1')

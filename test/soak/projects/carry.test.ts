@@ -57,7 +57,7 @@ t.test('the outdated folders of projects that the last release has moved are rep
   for (const host of [n2, n1]) await host.restartSwarmd(current)
   const outdated = async (): Promise<string> =>
     [...(await status()).matchAll(/(\w+)\/pgdata on node n2 is outdated/g)]
-      .map(([, name]) => name)
+      .map(([, name]) => name!)
       .sort()
       .join()
   await cluster.waitFor('three problems', async () => (await outdated()) === 'back,dismissed,retired', WAIT_MS)

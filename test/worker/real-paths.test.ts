@@ -1,0 +1,24 @@
+// A node refuses a folder from Compose that symbolic links now lead elsewhere.
+
+import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { requireRealPaths } from '../../src/worker/docker/require-real-paths.ts'
+
+t.test('only the recorded link counts, and on another node also one above the project', async (t) => {
+  const at = (path: string): string => join(realpathSync(t.testdirName), path)
+  t.testdir({ disk: { shop: { data: {} } }, other: {} })
+  symlinkSync(at('disk'), at('srv'))
+  symlinkSync(at('other'), at('disk/shop/link'))
+  symlinkSync(at('missing'), at('disk/shop/dangling'))
+  mkdirSync(at('plain'))
+  const check = (name: string, realPath: string, root?: string): Promise<void> =>
+    requireRealPaths([{ path: at(name), realPath: at(realPath), ...(root && { root: at(root) }) }])
+  await t.resolves(check('srv/shop/data', 'disk/shop/data'))
+  await t.resolves(check('srv/shop/deleted', 'disk/shop/deleted'))
+  await t.resolves(check('plain', 'other'), 'a folder has replaced the link')
+  await t.rejects(check('srv/shop/data', 'srv/shop/data'), { code: 'TASK_FAILED' })
+  await t.resolves(check('srv/shop/data', 'srv/shop/data', 'srv/shop'))
+  for (const name of ['srv/shop/link', 'srv/shop/dangling'])
+    await t.rejects(check(name, name, 'srv/shop'), { code: 'TASK_FAILED', message: '--use-volume' })
+})
