@@ -57,7 +57,7 @@ t.test('other data of the same name has not left', async (t) => {
 
 t.test('a folder has left for another node or for a volume, until it is carried back', async (t) => {
   const filled = volume('n1', 'shop_dir-pgdata', from(PATH))
-  const inVolume = [{ Kind: 'in volume', Name: './pgdata' }]
+  const inVolume = [{ Kind: 'in volume', Name: './pgdata', Home: 'n1', IsHomeActive: true }]
   t.match(departed(folder(false), volume('n2', PATH, CLAIMED)), [{ Kind: 'moved', Name: PATH }])
   t.strictSame(departed(folder(true), filled), inVolume)
   t.strictSame(departed(had(PATH), filled), inVolume, 'moved by 0.9.0')

@@ -5,12 +5,14 @@ export const GUARD_LABEL = 'io.swarmctl.guard'
 
 /** What one engine has of a project. */
 export interface EngineGuard {
-  /** whether Compose has left a container, network or volume of the project, or the guard is set */
+  /** whether Compose has left a container or network of the project, or the guard is set */
   readonly HasProject: boolean
   /** whether any part of the guard is there */
   readonly IsSet: boolean
-  /** the names of Compose's volumes, and the sources of its bind mounts */
+  /** the volumes and the sources of bind mounts that Compose's containers have */
   readonly Mounts: readonly string[]
+  /** the other volumes with the project's label. In the answer of a manager, only those that no move has brought here. */
+  readonly Volumes: readonly string[]
   /** those of the given networks that must stay as they are, because they are not the project's alone */
   readonly Shared: readonly string[]
 }
@@ -46,6 +48,6 @@ export type DepartedData =
   /** Compose's anonymous volume `Name`, of which the cluster has used a copy */
   | { readonly Kind: 'copied'; readonly Name: string; readonly From: string; readonly Home: string }
   /** the project's path `Name`, whose data is in a volume */
-  | { readonly Kind: 'in volume'; readonly Name: string }
+  | { readonly Kind: 'in volume'; readonly Name: string; readonly Home: string; readonly IsHomeActive: boolean }
   /** mounted files that the service `Name` has changed, which the project's folder lacks */
   | { readonly Kind: 'written'; readonly Name: string }

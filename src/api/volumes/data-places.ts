@@ -3,6 +3,7 @@
 import { resolve } from 'node:path/posix'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
+import { writerOf } from '../mounts/written-volume.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
 import { packedMounts } from '../stacks/project-files.ts'
 import type { VolumeJson } from './json.ts'
@@ -68,7 +69,8 @@ export function switchesAfterDown<P extends Place>(
   places: readonly P[],
   folders: readonly string[] = [],
 ): readonly Switch<P>[] {
-  const claimed = volumes.filter(({ Slots, UsedAt }) => UsedAt !== '' && Slots.includes(`${service}.1`))
+  // No spec lists the volume of written files.
+  const claimed = volumes.filter(({ Name, Slots, UsedAt }) => UsedAt !== '' && !writerOf(Name) && Slots.includes(`${service}.1`))
   const usedMs = (name: string): number =>
     Math.max(...claimed.filter(({ Name }) => Name === name).map(({ UsedAt }) => parseTime(UsedAt)))
   const names = [...new Set(claimed.map(({ Name }) => Name))]

@@ -9,6 +9,7 @@ import type Docker from 'dockerode'
 import { type EngineGuard, GUARD_LABEL } from '../../api/projects/compose-guard.ts'
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
+import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
@@ -38,12 +39,13 @@ export async function readGuard(docker: Docker, project: string, names: readonly
   const found = await find(docker, project)
   const { Volumes } = await docker.listVolumes({ filters: { label: [`${COMPOSE_PROJECT_LABEL}=${project}`] } })
   const mounted = found.own.flatMap(({ Mounts }) => (Mounts ?? []).map(({ Name, Source }) => Name || Source))
-  const Mounts = [...new Set([...(Volumes ?? []).map(({ Name }) => Name), ...mounted])].filter(Boolean).sort()
+  const Mounts = [...new Set(mounted)].filter(Boolean).sort()
   const hasNetwork = found.networks.some((one) => isOf(project, one))
   return {
-    HasProject: hasNetwork || found.own.length + found.standIns.length + Mounts.length > 0,
+    HasProject: hasNetwork || found.own.length + found.standIns.length > 0,
     IsSet: found.standIns.length > 0 || found.own.some(isBlocked),
     Mounts,
+    Volumes: (Volumes ?? []).flatMap(({ Name, Labels }) => (Mounts.includes(Name) || KEPT_LABEL in Labels ? [] : Name)),
     Shared: names.filter((name) => isShared(project, name, found)),
   }
 }

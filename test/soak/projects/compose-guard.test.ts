@@ -129,7 +129,7 @@ t.test('after a drain, the guard stays until the commands of down have brought t
   await user.type(`docker compose up -d; docker ${append('old')}; docker compose stop; swarmctl up`)
   await user.type('swarmctl volume move "n2/$PWD/data" n1; swarmctl node update --availability drain n2')
   await waitFor('the task', () => user.type(`swarmctl ${append('new')}`), WAIT_MS)
-  const advice = await user.type('swarmctl down')
+  const advice = await user.type('swarmctl up; swarmctl down')
   t.match(advice, /left_rows has moved from n2 to n1/)
   t.match(advice, /\/left\/data has moved from n2 to n1/)
   t.match(advice, /an anonymous volume on n2 was copied/)

@@ -72,7 +72,7 @@ function recorded(
   { all }: ComposeNetworks,
 ): ComposeGuard {
   const known = before.find((one) => one.NodeID === NodeID)?.Mounts ?? []
-  return { NodeID, Networks: all, Mounts: [...new Set([...known, ...(Guard?.Mounts ?? [])])] }
+  return { NodeID, Networks: all, Mounts: [...new Set([...known, ...(Guard?.Mounts ?? []), ...(Guard?.Volumes ?? [])])] }
 }
 
 function gapWarning({ Node, Guard }: NodeGuardJson, { byService }: ComposeNetworks): readonly string[] {

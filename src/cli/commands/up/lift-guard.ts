@@ -76,7 +76,7 @@ export function departedText(
   const paths = departed.flatMap((one) => (one.Kind === 'in volume' ? one.Name : []))
   const writers = departed.flatMap((one) => (one.Kind === 'written' ? one.Name : []))
   const needsUp = paths.length + writers.length > 0
-  const drained = departed.flatMap((one) => (one.Kind === 'moved' && !one.IsHomeActive ? one.Home : []))
+  const drained = departed.flatMap((one) => ('IsHomeActive' in one && !one.IsHomeActive ? one.Home : []))
   const run = (...words: readonly string[]): string => shellText([PROGRAM, ...words])
   const steps = [
     ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),

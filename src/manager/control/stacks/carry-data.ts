@@ -12,6 +12,7 @@ import { checkCount } from '../../../api/validation/sizes.ts'
 import type { CarryJson, CarryPlanJson, CarryRequest, CarrySides, CheckedSides } from '../../../api/volumes/carry.ts'
 import { keptName } from '../../../api/volumes/commands.ts'
 import { errorMessage } from '../../../lib/errors.ts'
+import { poll } from '../../../lib/async/poll.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
@@ -26,6 +27,7 @@ import { checkFolders, checkStackName } from './moved-in.ts'
 
 const SIZE_AGE_MS = 5_000
 const MAX_ID_LENGTH = 64
+const RENAME_WAIT = { everyMs: 100, withinMs: 60_000 } as const
 
 /** Changes nothing. @throws {CodedError} INVALID_ARGUMENT, FAILED_PRECONDITION, CONFLICT */
 export async function planCarries(
@@ -63,6 +65,10 @@ export async function carryData(
   request: CarryRequest,
 ): Promise<readonly string[]> {
   const { view, commands, surveyor, clock, signal } = context
+  // The client may just have moved a volume here, and its former node renames the old data a moment later.
+  await poll(clock, RENAME_WAIT, async () =>
+    (request.Carries ?? []).every(({ Volume }) => view.volumesNamed(Volume).every(({ leftBehind }) => leftBehind.length === 0)),
+  )
   const startIndex = view.index
   const checked = new Map<CarryJson, CheckedSides>()
   const places = placesOf(view, stack, request)

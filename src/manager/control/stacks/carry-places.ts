@@ -61,6 +61,7 @@ export function carryPlace(view: StoreView, stack: string, carry: CarryJson, dep
   const stranger = twin ?? (IsToVolume && volume?.nodeId !== nodeId ? volume : undefined)
   const obstacle =
     nodeText(view, nodeId) ||
+    (IsToVolume ? '' : inactiveText(view, nodeId)) ||
     (apart && `its replicas have data on ${nodeName(view, nodeId)} and on ${nodeName(view, apart.nodeId)}`) ||
     (stranger &&
       `${volumeReference(view, stranger)} is another volume of that name: save it, and remove it with ${inlineCommand('volume', 'rm', volumeReference(view, stranger))}`) ||
@@ -84,6 +85,13 @@ function nodeText(view: StoreView, nodeId: string): string {
   const node = view.get('node', nodeId)
   const why = (node?.olderLevel ?? Infinity) < LEVELS.movedIn ? 'upgrade its swarmd' : nodeObstacle(node)
   return why && `node ${nodeName(view, nodeId)} cannot do that now: ${why}`
+}
+
+/** The services could not start on the folder. */
+function inactiveText(view: StoreView, nodeId: string): string {
+  if ((view.get('node', nodeId)?.spec.Availability ?? 'active') === 'active') return ''
+  const name = nodeName(view, nodeId)
+  return `node ${name} takes no tasks: first run ${inlineCommand('node', 'update', '--availability', 'active', name)}`
 }
 
 function recordText(view: StoreView, { carry, volume, folders }: CarryPlace): string {

@@ -43,7 +43,7 @@ export function departedData(view: StoreView, stack: string, movedIn: MovedIn): 
     // The cluster knows the place of every folder since it has this record. Before, each went into a volume.
     const folder = Folders.find(({ Path }) => Path === name)
     const inVolume = folder ? folder.IsInVolume && folder.Name : isFolder(name) && filledPath(stack, name, ofStack)
-    if (inVolume) return { data: { Kind: 'in volume', Name: inVolume } }
+    if (inVolume) return { data: { Kind: 'in volume', Name: inVolume, ...homeOf(view, nodeId) } }
     const namesakes = volumes.filter(({ spec }) => (isFolder(spec.Name) ? pathOfFolder(spec.Name) : spec.Name) === name)
     const moved = movedRecord(stack, place, namesakes, places)
     return moved && { data: movedData(view, place, moved) }
@@ -90,9 +90,13 @@ function movedData(view: StoreView, { nodeId, name }: Place, volume: Volume): De
     Name: name,
     Node: nodeName(view, volume.nodeId === nodeId ? (volume.move?.toNodeId ?? '') : volume.nodeId),
     From: lastingReference(view, volume),
-    Home: nodeReference(view, nodeId),
-    IsHomeActive: (view.get('node', nodeId)?.spec.Availability ?? 'active') === 'active',
+    ...homeOf(view, nodeId),
   }
+}
+
+function homeOf(view: StoreView, nodeId: string): { readonly Home: string; readonly IsHomeActive: boolean } {
+  const { Availability = 'active' } = view.get('node', nodeId)?.spec ?? {}
+  return { Home: nodeReference(view, nodeId), IsHomeActive: Availability === 'active' }
 }
 
 /** Unlike `node/name`, it still selects the volume after an earlier command has moved that along with other data. */

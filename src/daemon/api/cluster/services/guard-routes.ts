@@ -111,7 +111,17 @@ async function survey(server: Server, call: Call, state: ManagerState): Promise<
   if (call.rights.role !== 'admin') return await askRecorded(server, view, call.id, movedIn, 'GET')
   const recorded = [...(movedIn.Guards ?? []), ...(movedIn.Folders ?? [])].map(({ NodeID }) => NodeID)
   const asked = view.list('node').map(({ id }) => ask(server, view, call.id, id, 'GET', networksOf(call)))
-  return (await Promise.all(asked)).filter(({ NodeID, Guard }) => Guard?.HasProject || recorded.includes(NodeID))
+  const answers = await Promise.all(asked)
+  return answers
+    .map((answer) => withoutMoved(answer, answers, movedIn))
+    .filter(({ NodeID, Guard }) => Guard?.HasProject || Guard?.Volumes.length || recorded.includes(NodeID))
+}
+
+/** A volume keeps Compose's labels when it moves, so it is Compose's on this node only if Compose is not known to have had it elsewhere. */
+function withoutMoved(answer: NodeGuardJson, all: readonly NodeGuardJson[], { Guards = [] }: MovedIn): NodeGuardJson {
+  const { Guard } = answer
+  const known = [...Guards.flatMap(({ Mounts }) => Mounts), ...all.flatMap((one) => one.Guard?.Mounts ?? [])]
+  return Guard ? { ...answer, Guard: { ...Guard, Volumes: Guard.Volumes.filter((name) => !known.includes(name)) } } : answer
 }
 
 async function lift(server: Server, call: Call, state: ManagerState): Promise<LiftedGuardJson> {
