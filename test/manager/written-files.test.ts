@@ -75,6 +75,15 @@ t.test('the removal of the volume frees the replica', async (t) => {
   t.same([c.store.list('volume'), hasWrittenVolume(inSlot(c, 1).spec.ContainerSpec)], [[], false])
 })
 
+t.test('a replica that waits for its files starts when the mount is dropped', async (t) => {
+  const c = await start(spec())
+  await reportWrite(c, inSlot(c, 1))
+  await c.takeDown('n1')
+  t.equal(await places(c), '')
+  await c.update('db', (own) => ({ ...own, Labels: { [LABEL]: '{"/users":"drop"}' } }))
+  t.not(await places(c), '')
+})
+
 t.test('a node of 0.9.0 gets no replica with written files, and a dropped mount is not kept', async (t) => {
   const c = await start(spec())
   await reportWrite(c, inSlot(c, 1))

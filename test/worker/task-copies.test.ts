@@ -2,6 +2,7 @@
 
 import {
   appendFileSync,
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -160,6 +161,14 @@ t.test('without a choice, the written file wins and the conflict stays', async (
   t.equal(await node.run(4, '', { files: ZED, choice: 'send' }), 'zed')
   t.same(await node.copies.list([VOLUME]), [])
   t.equal(await node.run(5, ''), 'ann', 'only a rollback brings it back')
+})
+
+t.test('an edit replaces a file of which a task has changed only the mode', async (t) => {
+  const node = new Node(t)
+  chmodSync(join(await node.start(1), 'users'), 0o600)
+  await node.end(1)
+  t.same(await node.copies.list([VOLUME]), [])
+  t.equal(await node.run(2, '', { files: ZED }), 'zed')
 })
 
 for (const [what, start, hasFailed, expected] of [

@@ -6,8 +6,8 @@ import { WRITTEN_BY_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { keptMounts } from './written-files.ts'
 
-/** No program reads the volume. It is mounted so that the engine does not prune it. */
-const TARGET = '/run/swarmctl-written'
+/** No program reads the volume. It is mounted so that the engine does not prune it. Any other folder may be a read-only mount. */
+const TARGET = '/.swarmctl-written'
 
 export interface Replica {
   readonly serviceName: string

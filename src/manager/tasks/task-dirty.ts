@@ -4,7 +4,8 @@ import { sameTaskHooks } from '../../api/hooks/task-hooks.ts'
 import { withoutNotedVolumes } from '../../api/mounts/database-volumes.ts'
 import { withoutImageVolumes } from '../../api/mounts/image-volumes.ts'
 import { hasSocketRole } from '../../api/mounts/socket-checks.ts'
-import { hasNewChoice } from '../../api/mounts/written-files.ts'
+import { hasNewChoice, keptMounts } from '../../api/mounts/written-files.ts'
+import { hasWrittenVolume } from '../../api/mounts/written-volume.ts'
 import { sameHostAddresses } from '../../api/networks/publish-addresses.ts'
 import type { Node, Service, Task } from '../../api/objects.ts'
 import { sameProjectNode } from '../../api/projects/node-pin.ts'
@@ -61,7 +62,9 @@ function mayHaveAdminSocket({ spec }: Service, { hasRoleSocket, status }: Task):
 }
 
 /** A node reads the label from the task, so only a new task can stop waiting for another database server. */
-function waitsByOldLabel({ spec }: Service, { status, serviceLabels }: Task): boolean {
+function waitsByOldLabel({ spec }: Service, { status, serviceLabels, nodeId, spec: own }: Task): boolean {
+  const waitsForFiles = nodeId === '' && hasWrittenVolume(own.ContainerSpec)
+  if (waitsForFiles && keptMounts(spec.TaskTemplate?.ContainerSpec, spec.Labels).length === 0) return true
   return status.cause?.OtherServer?.IsAwaited === true && spec.Labels?.[WRITERS_LABEL] !== serviceLabels[WRITERS_LABEL]
 }
 

@@ -36,6 +36,11 @@ export function validVersion(versions: readonly FileVersion[]): FileVersion | un
   return versions.findLast(isValid)
 }
 
+/** false if only the mode or owner has changed, which is no reason to refuse an edit. */
+export function hasOwnContent({ entry, base }: FileVersion): boolean {
+  return contentDigest(entry) !== base
+}
+
 /** The versions of the project's file that are no news to this one. */
 export function agreedDigests({ entry, base, preferredTo = base }: FileVersion): readonly string[] {
   return [...new Set([base, preferredTo, contentDigest(entry)])]
@@ -50,7 +55,7 @@ export function judgedBy(reader: Reader, stored: readonly FileVersion[]): readon
   const versions = stored.map((version) => rolledBack(reader, version))
   const valid = validVersion(versions)
   if (!valid || packed === valid.base || (packed === valid.preferredTo && choice !== 'send')) return versions
-  if (choice === 'send' || packed === contentDigest(valid.entry))
+  if (choice === 'send' || packed === contentDigest(valid.entry) || !hasOwnContent(valid))
     return versions.map((one) => (isValid(one) ? { ...one, replacedBy: specVersion } : one))
   return choice === 'keep' ? versions.map((one) => (isValid(one) ? { ...one, preferredTo: packed } : one)) : versions
 }

@@ -11,7 +11,7 @@ import { KeyedMutex } from '../../lib/async/keyed-mutex.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import { namesIn } from '../../lib/files/names-in.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { agreedDigests, validVersion } from './file-versions.ts'
+import { agreedDigests, hasOwnContent, validVersion } from './file-versions.ts'
 import { type CopyPlan, TaskCopy } from './task-copy.ts'
 import { readVersions, versionFileNames } from './version-files.ts'
 
@@ -105,7 +105,8 @@ export class TaskCopies {
         for (const name of directory ? await versionFileNames(directory) : []) {
           const file = files.length < LIMITS.listedWrittenFiles && (await readVersions(directory!, name))
           const valid = file && validVersion(file.versions)
-          if (valid) files.push({ Volume, Target: file.target, Path: file.path, Agreed: agreedDigests(valid) })
+          if (valid && hasOwnContent(valid))
+            files.push({ Volume, Target: file.target, Path: file.path, Agreed: agreedDigests(valid) })
         }
       })
     return files

@@ -132,6 +132,23 @@ t.test(
   },
 )
 
+t.test('written files go on after down beside other data, and become data only with a choice', async (t) => {
+  const both = new Project('both')
+  both.compose()
+  await both.run('up')
+  await both.inside('echo new > /conf.d/b')
+  await lab.volume('both_app.written.1')
+  const top = { 'x-swarmctl': { mounts: { './conf.d': 'data' } } }
+  both.compose({ top })
+  await t.rejects(both.run('up'), /compose .*cp app:\/conf.d\/\. \.\/conf.d\n.*--leave-volume both_app.written.1/)
+  await lab.swarmctl(`compose -p both cp app:/conf.d/. ${join(root, 'both/conf.d')}`)
+  await both.run('up --leave-volume both_app.written.1')
+  t.equal(await both.inside('cat /conf.d/b'), 'new')
+  await both.run('down')
+  await both.run('up')
+  await both.run('down')
+})
+
 t.test('a first write at the very end of a drained task follows it', async (t) => {
   const late = new Project('late')
   late.compose()

@@ -1,7 +1,6 @@
 // Carries a path's data between its folder and a volume, when `x-swarmctl.mounts` asks for the other one. The folder's node does the
 // copying, so this works from any checkout.
 
-import { resolve } from 'node:path'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { FILLED_FROM_LABEL } from '../../../api/stacks/project-files.ts'
 import type { CarriedJson, CarryJson, CarryPlanJson, CarryRequest } from '../../../api/volumes/carry.ts'
@@ -94,7 +93,7 @@ function goalOf({ name, carry }: MountedPath): string {
 }
 
 /** Why the path cannot have the place that the file gives it. */
-function placeRefusal({ project, change }: DataSite, mounted: MountedPath): string | undefined {
+function placeRefusal({ change }: DataSite, mounted: MountedPath): string | undefined {
   const { name, path, carry, chosenPlace, folder } = mounted
   if (chosenPlace === 'folder' && !folder)
     return `${name} cannot be a folder, because no node is known on which Compose had it: remove it from x-swarmctl.mounts`
@@ -104,14 +103,10 @@ function placeRefusal({ project, change }: DataSite, mounted: MountedPath): stri
   if (staying) return `cannot carry ${goalOf(mounted)}, because ${staying.name} lies in it and stays a folder`
   if (carry.folder !== path && !outerOf(change.paths, mounted))
     return `${name} lies in the volume ${scopedName(change.stack, carry.volume)} of a folder around it: set that folder in x-swarmctl.mounts instead`
-  if (carry.to === 'folder' && holdsComposeFile(project, path))
-    return `cannot carry ${goalOf(mounted)}, because that would replace the Compose file`
+  if (carry.to === 'folder' && mounted.hasInputs)
+    return `cannot carry ${goalOf(mounted)}, because that would replace a file that \`up\` reads, such as a Compose or env file: move that out of ${name}`
   const global = usersOf(change, [mounted]).find(({ Mode }) => Mode?.Global)
   return global && `cannot carry ${goalOf(mounted)}, because the global service ${global.Name} needs it on each node`
-}
-
-function holdsComposeFile({ files }: DataSite['project'], path: string): boolean {
-  return files.some((file) => file.path !== undefined && isInFolder(path, resolve(file.path)))
 }
 
 function usersOf({ stack, wanted }: DataSite['change'], paths: readonly MountedPath[]): readonly ServiceSpec[] {
@@ -119,7 +114,7 @@ function usersOf({ stack, wanted }: DataSite['change'], paths: readonly MountedP
   return wanted.filter(({ Name = '' }) => names.includes(Name))
 }
 
-function carryOf({ flags, project, change }: DataSite, mounted: MountedPath): CarryJson {
+function carryOf({ flags, change }: DataSite, mounted: MountedPath): CarryJson {
   const { name, path, carry, ofCompose, folder } = mounted
   const Volume = scopedName(change.stack, carry!.volume)
   const within = change.paths.filter((one) => isInFolder(path, one.path))
@@ -134,7 +129,7 @@ function carryOf({ flags, project, change }: DataSite, mounted: MountedPath): Ca
     Writers: [...new Set(writers.map(({ service }) => scopedName(change.stack, service)))].filter(
       (service) => !unreplicated.includes(service),
     ),
-    KeepsFolder: holdsComposeFile(project, path) || within.some(({ kind }) => kind !== 'data'),
+    KeepsFolder: mounted.hasInputs === true || within.some(({ kind }) => kind !== 'data'),
     LeavesVolume: carry!.to === 'folder' && flags.list('leave-volume').includes(Volume),
   }
 }

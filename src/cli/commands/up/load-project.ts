@@ -1,5 +1,6 @@
 // Loads a project into a model that the deployment of a stack takes as it is.
 
+import { isInFolder } from '../../../lib/files/local-path.ts'
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { withSharing } from '../../compose/sharing.ts'
@@ -10,6 +11,7 @@ import { withDisabledChecks } from './disabled-checks.ts'
 import type { FoundProject } from './find-project.ts'
 import { type Deployed, type MountedPath, mountedPaths } from './mounted-paths.ts'
 import { withProjectDefaults } from './project-defaults.ts'
+import { projectInputs } from './project-inputs.ts'
 import { withProjectNetworks } from './project-networks.ts'
 import { withBoundFolders, withMountedPaths, withNamedVolumes, withStayingTasks } from './project-volumes.ts'
 import { propagationWarnings } from './propagation-warnings.ts'
@@ -55,7 +57,11 @@ export function loadProject(
   // `volumes_from` must copy anonymous volumes with their names, and bind mounts before files that travel leave the model.
   const model = withSharing(withNamedVolumes(withBoundFolders(connected, settings.directory)))
   const project = { stack, root: settings.directory, home: settings.environment.HOME }
-  const paths = mountedPaths(model, project, deployed, warn)
+  const inputs = projectInputs({ files, settings }, model)
+  const paths = mountedPaths(model, project, deployed, warn).map((one) => ({
+    ...one,
+    hasInputs: inputs.some((input) => isInFolder(one.path, input)),
+  }))
   warnings.push(...propagationWarnings(paths))
   return {
     model: withStayingTasks(withMountedPaths(model, paths)),

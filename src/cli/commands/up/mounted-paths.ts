@@ -52,6 +52,8 @@ export interface MountedPath extends Verdict, Omit<Source, 'isLocal'> {
   readonly writes?: 'kept' | 'dropped'
   /** For data: the volume, without the stack's name. It is that of a folder around the path, if that folder is data too. */
   readonly volume?: PathVolume
+  /** whether it is or contains a file that `up` reads, such as a Compose file */
+  readonly hasInputs?: boolean
   /** For data, in place of `volume`: the folder of a node that the tasks bind. */
   readonly folder?: FolderPlace
   /** For data: where Compose had it, wherever it is now. */

@@ -1,6 +1,5 @@
 // Plans what the cluster must remember of the data paths that stay in Compose's folders.
 
-import { resolve } from 'node:path'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { ComposeFolder } from '../../../api/rbac/moved-in.ts'
 import type { NodePathJson, VolumeJson, VolumeSourceRequest } from '../../../api/volumes/json.ts'
@@ -90,18 +89,15 @@ function homeOf({ change }: DataSite, { path, folder }: StayingPath): string {
 
 /** A profile that is not active hides mounts, so a later `up` never takes a writer or a lock away. */
 function entryOf(
-  { project, change }: DataSite,
-  { name, path, uses, folder }: StayingPath,
+  { change }: DataSite,
+  { name, path, uses, folder, hasInputs = false }: StayingPath,
   before: ComposeFolder | undefined,
   there: NodePathJson | undefined,
 ): ComposeFolder {
   const known = there ?? before
   if (!known)
     throw new CliError(`the node with ${printable(folder.Path)} does not answer: try again. Nothing was changed.`)
-  const inner = [
-    ...project.files.flatMap((file) => (file.path === undefined ? [] : resolve(file.path))),
-    ...change.paths.flatMap((other) => (other.path === path ? [] : other.path)),
-  ]
+  const hasMounts = change.paths.some((other) => other.path !== path && isInFolder(path, other.path))
   return {
     Name: name,
     Path: folder.Path,
@@ -110,7 +106,7 @@ function entryOf(
     FolderID: known.FolderID,
     IsFile: known.IsFile,
     IsReadOnly: uses.every(({ mount }) => mount.read_only) && before?.IsReadOnly !== false,
-    IsLocking: before?.IsLocking === true || inner.some((other) => isInFolder(path, other)),
+    IsLocking: before?.IsLocking === true || hasInputs || hasMounts,
     IsInVolume: false,
   }
 }

@@ -18,8 +18,10 @@ import { decodePack } from '../../../api/stacks/file-pack.ts'
 import type { PackedMount } from '../../../api/stacks/project-files.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import type { WriteChoice } from '../../../api/stacks/write-choices.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -27,6 +29,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { featureLevel } from '../../docker/feature-level.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import type { MountedPath } from './mounted-paths.ts'
 import { upCommandText } from './up-command.ts'
@@ -35,6 +38,7 @@ export interface WrittenSite {
   readonly stack: string
   readonly paths: readonly MountedPath[]
   readonly current: readonly ServiceSpec[]
+  readonly volumes: readonly VolumeJson[]
   readonly flags: Flags
   /** of the services with their deployed choices */
   readonly plan: StackPlan
@@ -90,7 +94,9 @@ export async function withSettledWrites(
       return mounted && !hasJobMode(spec) ? [{ ...mount, spec, mounted }] : []
     }),
   )
-  if (mounts.length === 0) return desired
+  const hasWriters = site.volumes.some(({ Name }) => writerOf(Name)?.serviceName.startsWith(scopedName(stack, '')))
+  const newData = hasWriters ? paths.filter(({ kind, dataIn }) => kind === 'data' && !dataIn) : []
+  if (mounts.length + newData.length === 0) return desired
   const client = await context.client()
   const written = await client.json<WrittenFilesJson>(
     'GET',
@@ -101,7 +107,7 @@ export async function withSettledWrites(
     context.stderr.write(
       `${printable(written.SilentNodes.join(', '))} did not say which mounted files its tasks have changed. Those stay as they are, and the next up asks\n`,
     )
-  const refusals: string[] = []
+  const refusals = newData.flatMap((path) => droppedText(site, path, written.Files) ?? [])
   const choices = new Map<KeptMount, WriteChoice | undefined>()
   for (const mount of mounts) {
     const { name, path } = mount.mounted
@@ -122,6 +128,30 @@ export async function withSettledWrites(
       .map(([{ path }, choice]) => [path, choice] as const)
     return withChoices(spec, new Map([...writeChoices(spec.Labels), ...own]))
   })
+}
+
+/** A path that becomes data starts with the project's files, not with those that a replica has changed. */
+function droppedText(
+  { stack, flags }: WrittenSite,
+  { name, uses }: MountedPath,
+  all: readonly WrittenFile[],
+): string | undefined {
+  for (const { service, mount } of uses) {
+    const own = all.filter(
+      ({ Volume, Target }) => Target === mount.target && writerOf(Volume)?.serviceName === scopedName(stack, service),
+    )
+    const [first] = own
+    if (!first || own.some(({ Volume }) => flags.list('leave-volume').includes(Volume))) continue
+    const from = `${service}:${first.Target}${first.Path === '' ? '' : '/.'}`
+    return [
+      `${scopedName(stack, service)} has changed ${name} while it ran, and the new data would lack that.`,
+      `To take the changes along, first run this while the service runs: ${shellText([PROGRAM, 'compose', 'cp', from, name])}`,
+      `Then, or to go on without them, add: --leave-volume ${first.Volume}`,
+    ]
+      .map((line) => printable(line))
+      .join('\n')
+  }
+  return undefined
 }
 
 function bringsNewPack({ current, plan }: WrittenSite, { spec, references }: KeptMount): boolean {
