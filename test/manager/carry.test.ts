@@ -79,6 +79,13 @@ t.test('the claim follows the data, and a task of an earlier spec waits', async 
   t.equal(await startOn(c, FOLDER), 'n1')
 })
 
+t.test('no task starts on a volume that an old client has put in place of the folder', async (t) => {
+  const c = await startDatabase()
+  await t.rejects(carry(c, [TO_VOLUME], failing('carry')))
+  t.equal(await startOn(c, VOLUME), '')
+  t.match(waitText(c), 'mounts the volume shop_dir-pg, whose data is in /srv/pg now')
+})
+
 t.test('after a failed copy, the service goes on with the source', async (t) => {
   const c = await startDatabase()
   await t.rejects(carry(c, [TO_VOLUME], failing('carry')), /cannot carry .\/pg .* the node has rebooted/)

@@ -1,5 +1,6 @@
 // Chooses the snapshots for `swarmctl backup restore`. They all come from one run, and none is later than the wanted time. Pure.
 
+import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -8,7 +9,7 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import { formatTime } from '../../lib/time/clock.ts'
+import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeName, toSecond, volumeReference } from '../volumes/records/volume-texts.ts'
 import { isKept } from '../volumes/records/volume-users.ts'
@@ -319,10 +320,15 @@ function otherDataNote(view: StoreView, match: Match, earlier: readonly Match[])
         stack === snapshot.stack &&
         slot === snapshot.slot &&
         (slot > 0 || node === snapshot.node)
+  // A folder that has got its data back from a volume continues what it had before.
+  const carriedMs = (isFolder(snapshot.name) && parseTime(volume?.source?.FilledAt ?? '')) || 0
   const other = earlier
     .filter(isPredecessor)
     .map((one) => one.snapshot)
-    .find(({ line, sizeBytes }) => sizeBytes > 0 && (snapshot.sizeBytes === 0 || line !== snapshot.line))
+    .find(
+      ({ line, sizeBytes, timeMs }) =>
+        sizeBytes > 0 && (snapshot.sizeBytes === 0 || (line !== snapshot.line && timeMs > carriedMs)),
+    )
   if (!other) return []
   const label = labelOf(view, match)
   const fact =

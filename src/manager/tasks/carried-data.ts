@@ -6,6 +6,7 @@ import { dataMounts, type SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { ComposeFolder } from '../../api/rbac/moved-in.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { fileVolume, folderVolume } from '../../api/volumes/project-names.ts'
 import type { StoreView } from '../store/types.ts'
 import { slotOf } from './mount-settings.ts'
 
@@ -13,9 +14,13 @@ import { slotOf } from './mount-settings.ts'
 export function outdatedSide(view: StoreView, slot: SlotSpec): string | undefined {
   const stack = slot.serviceLabels[STACK_LABEL]
   const folders = (stack === undefined ? undefined : view.byName('stack', stack)?.movedIn?.Folders) ?? []
-  const isLeft = ({ Path, Volume = '', IsInVolume, CarriedAt }: ComposeFolder): boolean => {
+  // A client of 0.9.0 knows no carry, and would put an empty volume in the folder's place.
+  const volumeOf = ({ Name, IsFile, Volume }: ComposeFolder): string =>
+    Volume || `${stack}_${(IsFile ? fileVolume : folderVolume)(Name)}`
+  const isLeft = (folder: ComposeFolder): boolean => {
+    const { Path, Volume = '', IsInVolume, CarriedAt } = folder
+    if (!IsInVolume) return dataMounts(slot).some(({ name }) => name === volumeOf(folder))
     if (!CarriedAt) return false
-    if (!IsInVolume) return dataMounts(slot).some(({ name }) => name === Volume)
     // Whoever removes the volume gives its data up.
     return bindSources(slot).some(({ path }) => isWithin(path, Path)) && view.volumesNamed(Volume).length > 0
   }
@@ -23,7 +28,7 @@ export function outdatedSide(view: StoreView, slot: SlotSpec): string | undefine
   if (!left) return undefined
   return left.IsInVolume
     ? `${left.Path}, whose data is in the volume ${left.Volume} now`
-    : `the volume ${left.Volume}, whose data is in ${left.Path} now`
+    : `the volume ${volumeOf(left)}, whose data is in ${left.Path} now`
 }
 
 export function outdatedSideOf(view: StoreView, spec: ServiceSpec | undefined): string | undefined {

@@ -102,7 +102,9 @@ t.test(
       'data/rows': 'live',
     })
     for (const name of ['staging', 'fresh']) t.teardown(() => n1.swarmctl(['down', '-p', name]))
-    await blog.type(UP)
+    const beside = await blog.attempt(`docker compose start; ${UP} -p staging`)
+    t.match(beside, { code: 1, stderr: 'runs this folder as the project blog' })
+    await blog.type(`docker compose stop -t 0; ${UP}`)
     t.match(await blog.attempt(`${UP} -p staging`), { code: 1, stderr: 'has the live data of blog_db' })
     const deploy = await blog.attempt('swarmctl stack deploy --resolve-image never -c compose.yaml other')
     t.match(deploy, { code: 1, stderr: 'has the live data of blog_db' })

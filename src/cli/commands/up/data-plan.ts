@@ -28,7 +28,7 @@ import { changeText, type FilledFolder, folderChange } from './folder-changes.ts
 import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
 import { runningText } from './installation.ts'
 import { findLeftData, requireComposeData } from './left-data.ts'
-import { isWritten, liveFolder, liveFolderText } from './live-folders.ts'
+import { composeWriters, composeWriterText, isWritten, liveFolder, liveFolderText } from './live-folders.ts'
 import { hasContents, type MountedPath } from './mounted-paths.ts'
 import { frozenText, hasNewMounts, mountsText, stayingText } from './mounts-text.ts'
 import { isFolderOfNode } from './node-paths.ts'
@@ -235,6 +235,8 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
     return await planEdits(site, folder, source, sends, draft)
   }
   draft.coming.set(volume, '')
+  const [writer] = site.mayLook ? await composeWriters(await context.client(), project, path) : []
+  if (writer) (flags.on('dry-run') ? draft.warnings : draft.refusals).push(composeWriterText(mounted, writer))
   for (const { volume, isRenamed, text } of earlierFills(project, name, state, change.volumes)) {
     if (flags.list('leave-volume').includes(volume)) continue
     if (isRenamed) draft.refusals.push(text)
