@@ -213,6 +213,7 @@ const WAITS: readonly Wait[] = [
     answers: (...work) => ({
       ...NODES,
       ...{ 'GET /services': [SERVICE], 'GET /networks': [], 'GET /secrets': [], 'GET /configs': [] },
+      'GET /swarmd/stacks/x/moved-in': {},
       'DELETE /swarmd/stacks/x/releases': {},
       'DELETE /services/web': {},
       'GET /tasks': Array.from({ length: left(...work) }, () => ({ Status: { State: 'running' } })),

@@ -1,8 +1,5 @@
 // The guard keeps Docker Compose from starting a project that has moved to the cluster. These are the answers of its requests.
 
-/** On a network that stands in for one of Compose; the value is the project's name. */
-export const GUARD_LABEL = 'io.swarmctl.guard'
-
 /** What one engine has of a project. */
 export interface EngineGuard {
   /** whether Compose has left a container or network of the project, or the guard is set */

@@ -5,6 +5,7 @@ import { ACCESS_LABEL_PREFIX } from '../rbac/remote-access.ts'
 import {
   DATABASE_VOLUME_LABEL,
   FILLED_FROM_LABEL,
+  GUARD_LABEL,
   IMAGE_VOLUME_LABEL,
   PROJECT_NODE_ID_LABEL,
   PROJECT_NODE_LABEL,
@@ -80,6 +81,13 @@ export const WRITTEN: readonly Setting[] = [
     format: ANY_TEXT,
     role: 'deployer',
     writer: 'swarmctl',
+  }),
+  row({
+    label: GUARD_LABEL,
+    scopes: ['network'],
+    help: 'the project whose network this one stands in for, as a guard against Docker Compose',
+    format: ANY_TEXT,
+    writer: 'swarmd',
   }),
   row({
     label: WRITTEN_BY_LABEL,

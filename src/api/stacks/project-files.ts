@@ -84,3 +84,6 @@ export function packedMountsProblem(container: ContainerSpec): string | undefine
   }
   return undefined
 }
+
+/** On a network that stands in for one of Compose; the value is the project's name. */
+export const GUARD_LABEL = 'io.swarmctl.guard'

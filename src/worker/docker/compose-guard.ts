@@ -6,10 +6,11 @@
 //   container can join it, no prune removes it, and it has no subnet. Its label has what is needed to create Compose's network again.
 
 import type Docker from 'dockerode'
-import { type EngineGuard, GUARD_LABEL } from '../../api/projects/compose-guard.ts'
+import type { EngineGuard } from '../../api/projects/compose-guard.ts'
+import { GUARD_LABEL } from '../../api/stacks/project-files.ts'
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
-import { tryJson } from '../../lib/encoding/try-json.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
+import { tryJson } from '../../lib/encoding/try-json.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { NETWORK_ID_KEY } from '../../overlay/records/driver-options.ts'
 import { TASK_ID_LABEL } from './container-body.ts'

@@ -136,6 +136,8 @@ t.test('written files go on after down beside other data, and become data only w
   const both = new Project('both')
   both.compose()
   await both.run('up')
+  both.save({ users: 'zed\n' })
+  t.notMatch((await n1.swarmctl(both.line('up').split(' '))).stderr, 'did not say', 'no file is an answer too')
   await both.inside('echo new > /conf.d/b')
   await lab.volume('both_app.written.1')
   const top = { 'x-swarmctl': { mounts: { './conf.d': 'data' } } }

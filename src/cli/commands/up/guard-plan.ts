@@ -49,7 +49,7 @@ export async function planGuard(context: Context, planned: PlannedProject): Prom
       ...(isFirst ? unguardedWarnings(unguarded) : []),
     ],
     apply: async () => {
-      await keepStopped(context, unguarded)
+      await keepStopped(context, installation.containers)
       if (nodes.length === 0) return
       const Guards = nodes.map((node) => recorded(node, movedIn.Guards ?? [], composeNetworks))
       if (isAdmin) await noteMovedIn(client, project.name, { Guards })
@@ -72,7 +72,11 @@ function recorded(
   { all }: ComposeNetworks,
 ): ComposeGuard {
   const known = before.find((one) => one.NodeID === NodeID)?.Mounts ?? []
-  return { NodeID, Networks: all, Mounts: [...new Set([...known, ...(Guard?.Mounts ?? []), ...(Guard?.Volumes ?? [])])] }
+  return {
+    NodeID,
+    Networks: all,
+    Mounts: [...new Set([...known, ...(Guard?.Mounts ?? []), ...(Guard?.Volumes ?? [])])],
+  }
 }
 
 function gapWarning({ Node, Guard }: NodeGuardJson, { byService }: ComposeNetworks): readonly string[] {
@@ -98,7 +102,7 @@ function unguardedWarnings(containers: readonly ComposeContainer[]): readonly st
   )
 }
 
-/** Without the guard, a reboot would start these containers beside the tasks. */
+/** A reboot would start these containers: beside the tasks where there is no guard, and after `down`. */
 async function keepStopped(context: Context, containers: readonly ComposeContainer[]): Promise<void> {
   const client = await context.client()
   for (const { id, name, node, startsWithEngine } of containers) {

@@ -40,8 +40,11 @@ export async function writtenFiles(
     const node = view.get('node', nodeId)
     if (!node || (node.olderLevel ?? Infinity) < LEVELS.writtenFiles) return
     const volumes = [...new Set(places.map(({ name }) => name))]
-    const files = await tryWithin(clock, ANSWER_WITHIN_MS, async (signal) =>
-      filesDecoder(await commands.call(nodeId, { kind: 'written-files', volumes }, signal), 'files'),
+    const files = await tryWithin(
+      clock,
+      ANSWER_WITHIN_MS,
+      async (signal) =>
+        filesDecoder(await commands.call(nodeId, { kind: 'written-files', volumes }, signal), 'files') ?? [],
     )
     if (!files) SilentNodes.push(nodeName(view, nodeId))
     for (const file of files?.slice(0, LIMITS.listedWrittenFiles) ?? [])

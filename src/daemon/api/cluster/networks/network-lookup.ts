@@ -1,6 +1,6 @@
 // Looks up networks in the manager's store and in this node's engine. A worker has no store, and the engine may not be running.
 
-import { GUARD_LABEL } from '../../../../api/projects/compose-guard.ts'
+import { GUARD_LABEL } from '../../../../api/stacks/project-files.ts'
 import { COMPOSE_PROJECT_LABEL } from '../../../../api/stacks/stack-plan.ts'
 import { errorCode } from '../../../../lib/errors.ts'
 import { unlessRefused } from '../../../../worker/docker/docker-over.ts'
