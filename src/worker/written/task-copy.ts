@@ -43,9 +43,14 @@ interface Mount {
   readonly seen: Map<string, Sight>
 }
 
-type State = Omit<CopyPlan, 'mounts'> & { readonly order: number; readonly mounts: readonly Mount[] }
+type State = Omit<CopyPlan, 'mounts'> & {
+  readonly format: number
+  readonly order: number
+  readonly mounts: readonly Mount[]
+}
 
 const STATE = 'state.json'
+const FORMAT = 1
 const MAPS = ['packed', 'shared', 'seen']
 const UNKNOWN: Sight = ['', 'unknown']
 /** A file's times are coarse, so a second write so soon after the first may leave them as they are. */
@@ -68,19 +73,19 @@ export class TaskCopy {
       const packed = new Map(entries.map((entry) => [entry.path, contentDigest(entry)]))
       return { ...mount, packed, shared: new Map(), seen: new Map() }
     })
-    const copy = new TaskCopy(folder, { ...plan, order, mounts })
+    const copy = new TaskCopy(folder, { ...plan, format: FORMAT, order, mounts })
     for (const [at, { entries }] of plan.mounts.entries())
       for (const entry of entries) await putEntry(copy.#treeOf(mounts[at]!), entry.path, entry)
     await copy.#store()
     return copy
   }
 
-  /** undefined if its creation was interrupted, or its state is damaged. */
+  /** undefined if its creation was interrupted, or its state is damaged or has another format. */
   static async open(folder: string): Promise<TaskCopy | undefined> {
     const text = await readFile(join(folder, STATE), 'utf8').catch(unlessMissing)
     if (!text || tryJson(text) === undefined) return undefined
     const state: State = JSON.parse(text, (key, value) => (MAPS.includes(key) ? new Map(value) : value))
-    return new TaskCopy(folder, state)
+    return state.format === FORMAT ? new TaskCopy(folder, state) : undefined
   }
 
   get sources(): readonly string[] {
