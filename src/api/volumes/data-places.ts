@@ -70,7 +70,9 @@ export function switchesAfterDown<P extends Place>(
   folders: readonly string[] = [],
 ): readonly Switch<P>[] {
   // No spec lists the volume of written files.
-  const claimed = volumes.filter(({ Name, Slots, UsedAt }) => UsedAt !== '' && !writerOf(Name) && Slots.includes(`${service}.1`))
+  const claimed = volumes.filter(
+    ({ Name, Slots, UsedAt }) => UsedAt !== '' && !writerOf(Name) && Slots.includes(`${service}.1`),
+  )
   const usedMs = (name: string): number =>
     Math.max(...claimed.filter(({ Name }) => Name === name).map(({ UsedAt }) => parseTime(UsedAt)))
   const names = [...new Set(claimed.map(({ Name }) => Name))]

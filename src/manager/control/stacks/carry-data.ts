@@ -11,8 +11,8 @@ import { invalidArgument } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
 import type { CarryJson, CarryPlanJson, CarryRequest, CarrySides, CheckedSides } from '../../../api/volumes/carry.ts'
 import { keptName } from '../../../api/volumes/commands.ts'
-import { errorMessage } from '../../../lib/errors.ts'
 import { poll } from '../../../lib/async/poll.ts'
+import { errorMessage } from '../../../lib/errors.ts'
 import { formatTime, parseTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
@@ -67,7 +67,9 @@ export async function carryData(
   const { view, commands, surveyor, clock, signal } = context
   // The client may just have moved a volume here, and its former node renames the old data a moment later.
   await poll(clock, RENAME_WAIT, async () =>
-    (request.Carries ?? []).every(({ Volume }) => view.volumesNamed(Volume).every(({ leftBehind }) => leftBehind.length === 0)),
+    (request.Carries ?? []).every(({ Volume }) =>
+      view.volumesNamed(Volume).every(({ leftBehind }) => leftBehind.length === 0),
+    ),
   )
   const startIndex = view.index
   const checked = new Map<CarryJson, CheckedSides>()

@@ -121,7 +121,9 @@ async function survey(server: Server, call: Call, state: ManagerState): Promise<
 function withoutMoved(answer: NodeGuardJson, all: readonly NodeGuardJson[], { Guards = [] }: MovedIn): NodeGuardJson {
   const { Guard } = answer
   const known = [...Guards.flatMap(({ Mounts }) => Mounts), ...all.flatMap((one) => one.Guard?.Mounts ?? [])]
-  return Guard ? { ...answer, Guard: { ...Guard, Volumes: Guard.Volumes.filter((name) => !known.includes(name)) } } : answer
+  return Guard
+    ? { ...answer, Guard: { ...Guard, Volumes: Guard.Volumes.filter((name) => !known.includes(name)) } }
+    : answer
 }
 
 async function lift(server: Server, call: Call, state: ManagerState): Promise<LiftedGuardJson> {
