@@ -3,9 +3,8 @@
 import { resolve } from 'node:path/posix'
 import { printable } from '../../lib/text/escape-units.ts'
 import { parseTime } from '../../lib/time/clock.ts'
-import { writerOf } from '../mounts/written-volume.ts'
 import type { MountSpec, ServiceSpec } from '../spec.ts'
-import { packedMounts } from '../stacks/project-files.ts'
+import { packedMounts, WRITTEN_BY_LABEL } from '../stacks/project-files.ts'
 import type { VolumeJson } from './json.ts'
 import { firstVolumeName } from './project-names.ts'
 
@@ -71,7 +70,7 @@ export function switchesAfterDown<P extends Place>(
 ): readonly Switch<P>[] {
   // No spec lists the volume of written files.
   const claimed = volumes.filter(
-    ({ Name, Slots, UsedAt }) => UsedAt !== '' && !writerOf(Name) && Slots.includes(`${service}.1`),
+    ({ Labels, Slots, UsedAt }) => UsedAt !== '' && !Labels[WRITTEN_BY_LABEL] && Slots.includes(`${service}.1`),
   )
   const usedMs = (name: string): number =>
     Math.max(...claimed.filter(({ Name }) => Name === name).map(({ UsedAt }) => parseTime(UsedAt)))
