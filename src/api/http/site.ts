@@ -1,6 +1,6 @@
 // What the leader tells the nodes that run the HTTP proxy. Sites contain private keys, so workers keep them in memory or sealed.
 
-import type { Route, RouteOptions, Step, Trust } from '../routes/route.ts'
+import type { Limit, Route, RouteOptions, Step, Trust } from '../routes/route.ts'
 import type { ProxySettings } from './proxy-settings.ts'
 
 /** The path in the proxy's container of a folder that the worker provides. It holds Caddy's initial configuration and admin socket. */
@@ -35,6 +35,8 @@ export interface SiteRoute extends Pick<Route, 'scheme' | 'path' | 'match' | 'wh
    */
   readonly isStrict?: boolean | undefined
   readonly steps: readonly Step[]
+  /** They are no steps, because a worker of an earlier release fails on a step that it does not know. */
+  readonly limits?: readonly Limit[] | undefined
   readonly backend: Backend
   readonly canary?: { readonly percent: number; readonly backend: Backend } | undefined
 }

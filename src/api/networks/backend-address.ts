@@ -11,6 +11,13 @@ export const BACKEND_SUFFIX = '.backends.swarmctl'
 export const HELD_PREFIX = 'held.'
 export const HELD_ADDRESS = '127.0.0.1'
 
+/**
+ * The name `after.N` plus BACKEND_SUFFIX resolves to one IPv4 address, whose 32 bits number the state of the node's name table. The
+ * answer waits while that number is N, for at most CHANGE_WAIT_MS. So the proxy can keep the addresses of tasks until they change.
+ */
+export const CHANGE_PREFIX = 'after.'
+export const CHANGE_WAIT_MS = 3_000
+
 /** With this prefix, the name stands for the host of an external service; see `externalBackend`. */
 const EXTERNAL_PREFIX = 'external.'
 

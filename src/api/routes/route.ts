@@ -56,7 +56,24 @@ export interface RouteOptions {
   readonly acme?: boolean | string | undefined
   /** name of the secret with the external account at that server */
   readonly acmeEab?: string | undefined
+  readonly limits?: readonly Limit[] | undefined
 }
+
+/** Whose requests count together: those of one client, those for one host, or those with the same value in a header. */
+export type LimitSource = 'client' | 'host' | { readonly header: string }
+
+/** A limit that each node's proxy keeps by itself. A request over it gets 429. */
+export type Limit = {
+  /** Routes of one service share the count of an equal limit, unless it has different scopes. */
+  readonly scope: string
+  readonly source: LimitSource
+} & (
+  | { readonly kind: 'rate'; readonly requests: number; readonly periodMs: number; readonly burst: number }
+  | { readonly kind: 'concurrent'; readonly requests: number }
+)
+
+/** The most limits of each kind on one route. The proxy has a counter for each. */
+export const MAX_LIMITS = 3
 
 export interface User {
   readonly name: string
