@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { fromConda } from '../../lab/image-sources.ts'
 import type { KeyPair } from '../../src/api/http/site.ts'
 import type { ContainerSpec } from '../../src/api/spec.ts'
-import { ACCESS_LOG, ACCESS_LOGGER, LOG_FOLDER } from '../../src/worker/proxy/caddy-access-log.ts'
+import { ACCESS_LOG, ACCESS_LOGGER, LOG_FOLDER } from '../../src/worker/caddy/caddy-access-log.ts'
 
 export interface RoutePeer {
   readonly title: string

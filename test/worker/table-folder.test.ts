@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, watch } from 'node:fs'
 import t from 'tap'
-import { TableFolder } from '../../src/worker/docker/table-folder.ts'
+import { TableFolder } from '../../src/worker/proxy/table-folder.ts'
 import { TaskFiles } from '../../src/worker/docker/task-files.ts'
 import { VirtualClock } from '../sim/world/virtual-clock.ts'
 

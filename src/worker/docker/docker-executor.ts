@@ -24,7 +24,7 @@ import {
 } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { TaskCopies } from '../written/task-copies.ts'
-import { proxyContainerSpec } from './caddy-admin.ts'
+import { proxyContainerSpec } from '../caddy/caddy-admin.ts'
 import { composeContainers } from './compose-containers.ts'
 import { bindsEngineSocket, type SocketSource, usesVolumePlugin } from './container-body.ts'
 import { ContainerHooks } from './container-hooks.ts'

@@ -4,14 +4,14 @@
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { type ObservedContainer, type ProxyAccess, taskFailed } from '../executor.ts'
-import { LOG_FOLDER } from '../proxy/caddy-access-log.ts'
-import { delayConnections } from '../proxy/delay-connections.ts'
+import { LOG_FOLDER } from '../caddy/caddy-access-log.ts'
+import { delayConnections } from '../caddy/delay-connections.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
-import { goVersion, loadConfig, loadedId, probe, proxyFolderOf } from './caddy-admin.ts'
+import { goVersion, loadConfig, loadedId, probe, proxyFolderOf } from '../caddy/caddy-admin.ts'
 import { TASK_ID_LABEL } from './container-body.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { InspectedContainer } from './observed.ts'
-import { TableFolder } from './table-folder.ts'
+import { TableFolder } from '../proxy/table-folder.ts'
 import type { TaskFiles } from './task-files.ts'
 
 export interface ProxyAdminOptions {

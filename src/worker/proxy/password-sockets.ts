@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { dirname, join } from 'node:path'
 import { matchesWeakHash } from '../../lib/crypto/weak-password.ts'
 import { type SelinuxLabels, withSelinuxLabels } from '../../lib/process/selinux-labels.ts'
-import { PASSWORD_SOCKET, USERS_HEADER } from './caddy-basic-auth.ts'
+import { PASSWORD_SOCKET, USERS_HEADER } from '../caddy/caddy-basic-auth.ts'
 
 /** Longer passwords are refused, because hashing time grows with their length. htpasswd has the same limit. */
 const MAX_PASSWORD = 255

@@ -2,8 +2,8 @@
 // routes, so there is a request for each way of looking one up. None needs a task, so a broken service does not make a good proxy fail.
 
 import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
-import type { CaddyRoute } from './caddy-routes.ts'
-import { LINK_LEVELS, NAME_LENGTH } from './table-files.ts'
+import type { CaddyRoute } from '../caddy/caddy-routes.ts'
+import { LINK_LEVELS, NAME_LENGTH } from '../caddy/table-files.ts'
 
 export interface Probe {
   /** what the request asks for, as text for users */

@@ -11,7 +11,7 @@ import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
 import { probesFor } from './probe.ts'
-import { type Frame, ProxyLoader } from './proxy-loader.ts'
+import { type Frame, ProxyLoader } from '../caddy/proxy-loader.ts'
 import type { StoredSites } from './stored-sites.ts'
 
 export interface ProxyKeeperOptions {

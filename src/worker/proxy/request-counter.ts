@@ -7,7 +7,7 @@ import { Histogram } from '../../lib/collections/histogram.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { type LoggedRequest, parseLogLine, statusOf } from './caddy-access-log.ts'
+import { type LoggedRequest, parseLogLine, statusOf } from '../caddy/caddy-access-log.ts'
 import { FailingRoutes, ROUTE_POLL_MS, type Silence, silenceAfter } from './failing-routes.ts'
 import { RollingLog } from './rolling-log.ts'
 

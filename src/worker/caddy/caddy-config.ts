@@ -20,7 +20,7 @@ import {
   namedRoutes,
 } from './caddy-lookup.ts'
 import { answer, type CaddyRoute, type Dialect } from './caddy-routes.ts'
-import { PROBE_SERVER, PROBE_UNLOGGED } from './probe.ts'
+import { PROBE_SERVER, PROBE_UNLOGGED } from '../proxy/probe.ts'
 import { answersChallenges } from './site-rules.ts'
 
 const STATUS = '{http.error.status_code}'

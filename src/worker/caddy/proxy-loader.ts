@@ -9,7 +9,7 @@ import { caddyConfig } from './caddy-config.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, hashOf } from './chains.ts'
 import { COMMON_SITE } from './common-site.ts'
-import { withProbeSites } from './probe.ts'
+import { withProbeSites } from '../proxy/probe.ts'
 import { otherNames, type TableFiles, tableFiles } from './table-files.ts'
 
 /** The parts of a proxy's configuration that belong to no site: the thumbprint of the ACME account's key, and the proxy's settings. */
