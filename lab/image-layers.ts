@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { compareText } from '../src/lib/text/compare-text.ts'
 import {
   findBusybox,
+  findHaproxy,
   findPostgres,
   findRabbitmq,
   findRedis,
@@ -23,6 +24,7 @@ export type LayerName =
   | 'voting'
   | 'redis'
   | 'postgres'
+  | 'haproxy'
   | 'caddy'
   | 'echo'
   | 'nginx'
@@ -34,13 +36,14 @@ export type Entry =
   | { readonly kind: 'copy'; readonly path: string; readonly from: string; readonly mode: number }
   | { readonly kind: 'text'; readonly path: string; readonly text: string; readonly mode: number }
   | { readonly kind: 'link'; readonly path: string; readonly to: string }
-  | { readonly kind: 'folder'; readonly path: string; readonly mode: number }
+  | { readonly kind: 'folder'; readonly path: string; readonly mode: number; readonly owner?: number }
 
 /** @throws if a layer's programs are missing, with the package to install */
 export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>> = {
   busybox: busyboxLayer,
   node: async () => programs([{ path: 'usr/local/bin/node', from: machineNode }]),
   hello: async () => [copy('srv/hello.cjs', ownFile('hello.cjs'), 0o644), copy('bin/healthy', ownFile('healthy'))],
+  haproxy: haproxyLayer,
   caddy: async () => programs([{ path: 'usr/local/bin/caddy', from: findServer('caddy') }]),
   echo: async () => [copy('srv/echo.cjs', ownFile('echo.cjs'), 0o644)],
   nginx: async () => [
@@ -110,6 +113,20 @@ async function busyboxLayer(): Promise<readonly Entry[]> {
     folder('tmp', 0o1777),
     folder('var', 0o755),
     folder('srv', 0o755),
+  ]
+}
+
+async function haproxyLayer(): Promise<readonly Entry[]> {
+  const authorities = readdirSync('/etc/ssl/certs').filter((name) => /\.(pem|crt)$/.test(name))
+  return [
+    ...users('haproxy:x:99:99::/var/lib/haproxy:/bin/sh'),
+    ...(await findHaproxy()).map(({ path, from }) => copy(path, from)),
+    copy('usr/local/bin/docker-entrypoint.sh', ownFile('haproxy-entrypoint')),
+    { kind: 'folder', path: 'var/lib/haproxy', mode: 0o755, owner: 99 },
+    folder('usr/local/etc/haproxy', 0o755),
+    folder('run', 0o755),
+    ...authorities.toSorted().map((name) => copy(`etc/ssl/certs/${name}`, join('/etc/ssl/certs', name), 0o644)),
+    link('usr/lib/ssl/certs', '/etc/ssl/certs'), // where OpenSSL looks, and so HAProxy's @system-ca
   ]
 }
 

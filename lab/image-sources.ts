@@ -3,11 +3,11 @@
  * postgres from Debian's packages. If redis or postgres is not installed, `make deps` unpacks its package into .build,
  * without installing it.
  */
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { projectRoot } from './layout.ts'
 import { findStaticBusybox } from './preflight.ts'
-import { run } from './run.ts'
+import { must, run } from './run.ts'
 
 /** A file of this machine, and its path in an image (without the leading slash). */
 export interface Program {
@@ -17,6 +17,7 @@ export interface Program {
 
 const unpacked = join(projectRoot, '.build/tools/servers')
 const rabbitmq = join(projectRoot, '.build/tools/rabbitmq')
+const haproxy = join(projectRoot, '.build/tools/haproxy')
 const roots: readonly string[] = [unpacked, '/']
 
 export async function findBusybox(): Promise<string> {
@@ -29,6 +30,7 @@ export async function findBusybox(): Promise<string> {
 const FETCHED_BY = {
   caddy: '--tests',
   'docker-registry': '--tests',
+  haproxy: '--tests',
   pebble: '--tests',
   nginx: '--tests',
   age: '--soak',
@@ -36,11 +38,17 @@ const FETCHED_BY = {
   etcdctl: '--soak',
 } as const
 
-/** A server that scripts/deps.sh has fetched, or else the installed one. `CADDY=FILE` tries another version of Caddy. */
+/** A server that scripts/deps.sh has fetched, or else the installed one. `HAPROXY=FILE` tries another HAProxy outside labs. */
 export function findServer(name: keyof typeof FETCHED_BY): string {
-  const file = process.env[name.toUpperCase().replace('-', '_')] ?? fromConda(name) ?? fromDebian(name)
+  const file = process.env[name.toUpperCase().replace('-', '_')] ?? fetched(name)
   if (!file) throw new Error(`there is no ${name}: run "scripts/deps.sh ${FETCHED_BY[name]}"`)
   return file
+}
+
+/** A machine's own Caddy or HAProxy may be of any branch, so it does not count. */
+function fetched(name: keyof typeof FETCHED_BY): string | undefined {
+  if (name === 'haproxy') return existsSync(haproxy) ? join(projectRoot, 'lab/haproxy.sh') : undefined
+  return name === 'caddy' ? fromConda(name) : fromDebian(name)
 }
 
 /** undefined on a machine without micromamba, or without that package */
@@ -52,6 +60,27 @@ export function fromDebian(name: string): string | undefined {
   const own = ['usr/bin', 'usr/sbin'].map((folder) => join(projectRoot, '.build/tools', name, folder))
   const folders = [...own, ...(process.env.PATH ?? '').split(':')]
   return folders.map((folder) => join(folder, name)).find(existsSync)
+}
+
+/** Such as `3.2.26`. Undefined until scripts/deps.sh has fetched it. */
+export function haproxyVersion(): string | undefined {
+  const packages = join(haproxy, 'packages')
+  return existsSync(packages) ? /^haproxy ([\d.]+)/m.exec(readFileSync(packages, 'utf8'))?.[1] : undefined
+}
+
+/** HAProxy with the loader and the libraries of its own Debian release, which this machine's `ldd` cannot list. */
+export async function findHaproxy(): Promise<readonly Program[]> {
+  const [folder] = multiarchFolders(join(haproxy, 'usr/lib'))
+  if (!folder) throw new Error('there is no haproxy: run "scripts/deps.sh --tests"')
+  const program = join(haproxy, 'usr/sbin/haproxy')
+  const loader = join(folder, readdirSync(folder).find((name) => name.startsWith('ld-linux-')) ?? '')
+  const listed = await must([loader, '--library-path', folder, '--list', program])
+  // Only the loader is listed by a path, where the kernel looks for it.
+  const libraries = [...listed.matchAll(/^\s*(\S+) => (\S+) \(/gm)].map(([, name = '', from = '']) => ({
+    path: name.startsWith('/') ? name.slice(1) : join(relative(haproxy, folder), name),
+    from,
+  }))
+  return [{ path: 'usr/local/sbin/haproxy', from: program }, ...libraries]
 }
 
 /** The redis server and its client. */

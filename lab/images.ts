@@ -12,7 +12,10 @@
  * - `voting-vote`, `voting-result`, `voting-worker`, each as `:1`, `:2` and `:broken`, which is never healthy.
  * - `redis:alpine`, `postgres:15-alpine`: the real programs, with entry points like those of the official images.
  *
- * The set `https`: `caddy:lab` with this machine's Caddy, and `echo:1`, which describes each request.
+ * The set `https`:
+ * - `haproxy:lab`: Debian's HAProxy, with the user, paths and entry point of the official image.
+ * - `caddy:lab`: the proxy of the last release, if scripts/deps.sh could fetch it.
+ * - `echo:1`, which describes each request.
  *
  * The set `compose`: `busybox`, `postgres:15-alpine`, and `nginx:alpine` with Debian's nginx.
  *
@@ -36,6 +39,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type Entry, type LayerName, layers } from './image-layers.ts'
+import { fromConda, haproxyVersion } from './image-sources.ts'
 import { storeOf } from './image-store.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
@@ -113,12 +117,32 @@ const VOTING_APP: readonly Image[] = [
   POSTGRES,
 ]
 
-/** A name of `caddy:lab` for the setting `io.swarmctl.http.image`. Nodes try to pull the proxy's image, and with this name they ask only loopback. */
-export const PROXY_IMAGE = '127.0.0.1:1/caddy:lab'
+/** A name of `haproxy:lab` for the setting `io.swarmctl.http.image`. Nodes try to pull the proxy's image, and with this name they ask only loopback. */
+export const PROXY_IMAGE = '127.0.0.1:1/haproxy:lab'
+/** The same for `caddy:lab`. */
+export const CADDY_IMAGE = '127.0.0.1:1/caddy:lab'
+
+const HAPROXY: Image = {
+  tags: ['haproxy:lab', PROXY_IMAGE],
+  layers: ['busybox', 'haproxy'],
+  entrypoint: ['docker-entrypoint.sh'],
+  command: ['haproxy', '-f', '/usr/local/etc/haproxy/haproxy.cfg'],
+  env: [`HAPROXY_VERSION=${haproxyVersion()}`],
+  user: 'haproxy',
+  folder: '/var/lib/haproxy',
+  stopSignal: 'SIGUSR1',
+}
+
+// The layer of node has the dynamic loader, which some builds of Caddy need although ldd does not list it.
+const CADDY: Image = {
+  tags: ['caddy:lab', CADDY_IMAGE],
+  layers: ['busybox', 'node', 'caddy'],
+  command: ['caddy', 'run'],
+}
 
 const HTTPS: readonly Image[] = [
-  // The layer of node has the dynamic loader, which some builds of Caddy need although ldd does not list it.
-  { tags: ['caddy:lab', PROXY_IMAGE], layers: ['busybox', 'node', 'caddy'], command: ['caddy', 'run'] },
+  HAPROXY,
+  ...(fromConda('caddy') ? [CADDY] : []),
   { tags: ['echo:1'], layers: ['busybox', 'node', 'echo'], command: ['node', '/srv/echo.cjs'], port: 8080 },
 ]
 
@@ -218,7 +242,7 @@ async function buildArchive(images: readonly Image[], trees: Trees, work: string
     for (const entry of entries) place(entry, tree)
     mkdirSync(join(out, layer), { recursive: true })
     const file = join(out, layer, 'layer.tar')
-    await packTree(tree, file)
+    await packTree(tree, file, entries)
     diffIds.set(layer, `sha256:${createHash('sha256').update(readFileSync(file)).digest('hex')}`)
   }
   const manifest = images.map((image) => {
@@ -252,9 +276,21 @@ function imageConfig(image: Image, diffIds: ReadonlyMap<LayerName, string>): obj
 }
 
 /** Packs a folder so that equal files always give identical bytes. */
-async function packTree(dir: string, file: string): Promise<void> {
-  const fixed = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner', '--format=gnu']
-  await must(['tar', '-C', dir, ...fixed, '-cf', file, ...readdirSync(dir).toSorted()])
+async function packTree(dir: string, file: string, entries: readonly Entry[] = []): Promise<void> {
+  const tar = (owner: number, args: readonly string[]): Promise<string> => {
+    const fixed = [
+      '--sort=name',
+      '--mtime=@0',
+      `--owner=${owner}`,
+      `--group=${owner}`,
+      '--numeric-owner',
+      '--format=gnu',
+    ]
+    return must(['tar', '-C', dir, ...fixed, '-f', file, ...args])
+  }
+  const owned = entries.filter((entry) => entry.kind === 'folder').filter(({ owner }) => owner !== undefined)
+  await tar(0, ['--create', ...owned.map(({ path }) => `--exclude=${path}`), ...readdirSync(dir).toSorted()])
+  for (const { path, owner = 0 } of owned) await tar(owner, ['--append', path])
 }
 
 function place(entry: Entry, tree: string): void {

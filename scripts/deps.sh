@@ -25,6 +25,10 @@ openssh=.build/tools/openssh
 bind=.build/tools/bind
 # RabbitMQ and Erlang, for an image of the soak: only unpacked, for the same reason
 rabbitmq=.build/tools/rabbitmq
+# HAProxy of the proxy's branch, with its libraries, from a later Debian: trixie has 3.0 and no backport, and sid moves on before forky
+haproxy=.build/tools/haproxy
+haproxy_branch=3.2
+haproxy_suite=forky
 # servers that need only the libraries of every Debian, each unpacked into .build/tools/PROGRAM: pairs of a program and its package
 plain_servers=()
 # programs from conda-forge, each in a folder of its own, and their names with versions
@@ -96,6 +100,7 @@ fi
 work=
 npm_pid=
 node_pid=
+haproxy_pid=
 # npm is never left running, so that a second attempt does not meet the first.
 trap 'rm -rf "$work"; wait' EXIT
 await_npm() { [ -z "$npm_pid" ] || wait "$npm_pid" || fail "npm could not install the packages of package-lock.json" "see above; then run this again"; }
@@ -136,6 +141,7 @@ unpack_busybox=
 unpack_openssh=
 unpack_bind=
 unpack_rabbitmq=
+unpack_haproxy=
 # test/programs.test.ts compares these with what is started
 need() { have "$1" || packages+=("$2"); }
 need_unpacked() { compgen -G ".build/tools/$1/usr/*bin/$1" >/dev/null || plain_servers+=("$1:$2"); }
@@ -171,9 +177,9 @@ lab_programs() {
     have sshd || [ -x $openssh/usr/sbin/sshd ] || unpack_openssh=1
     have docker-registry || need_unpacked docker-registry docker-registry
     have nginx || need_unpacked nginx nginx
-    have caddy || need_unpacked caddy caddy # 2.6, the oldest that a user may set
-    # conda-forge lacks the proxy's default, 2.11.3. test/soak/proxy/proxy-image.test.ts runs a later one.
-    from_conda caddy 2.11.2 "tests and bench use Debian's Caddy instead, and skip what that version lacks"
+    [ -x $haproxy/usr/sbin/haproxy ] || unpack_haproxy=1
+    need gpgv gpgv # lab/unpack-release.sh
+    from_conda caddy 2.11.2 "tests and bench leave out the proxy of the last release"
   fi
   if [ -n "$release_check" ]; then
     need mmdebstrap mmdebstrap # a machine made anew: test/release-check/fresh-machine.test.ts
@@ -201,7 +207,9 @@ lab_programs() {
   fi
   if [ "${1-}" = --bench ]; then
     need dnsperf dnsperf
+    need h2load nghttp2-client
     need socat socat
+    need wrk wrk
     from_conda traefik 3.7.1 "the bench leaves out the comparison with Traefik"
     have etcd || need_unpacked etcd etcd-server
     have nomad || from_conda nomad 1.11.3 "the bench leaves out the comparison with Nomad"
@@ -209,6 +217,8 @@ lab_programs() {
   if [ "${1-}" = --tests ]; then
     need getfacl acl
     need getfattr attr
+    need gtlsclient ngtcp2-client # a client of HTTP/3
+    need luacheck lua-check
     need mkfs.btrfs btrfs-progs
     need mkfs.xfs xfsprogs
     need pgrep procps
@@ -256,7 +266,7 @@ case ${1-} in
 esac
 
 missing=$(printf '%s\n' "${packages[@]}" | sort -u | xargs)
-unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${unpack_bind:+bind9} ${unpack_rabbitmq:+rabbitmq-server} "${plain_servers[@]#*:}")
+unpacked=$(echo ${unpack_busybox:+busybox-static} ${unpack_servers:+redis postgresql} ${unpack_openssh:+openssh-server} ${unpack_bind:+bind9} ${unpack_rabbitmq:+rabbitmq-server} ${unpack_haproxy:+haproxy} "${plain_servers[@]#*:}")
 if [ -n "$missing$unpacked" ] && ! have apt-get; then
   lacks+=("apt-get: install these with this machine's package manager (Debian's names): $missing $unpacked")
 elif [ -n "$missing" ] && { [ ${#lacks[@]} != 0 ] || [ "$(id -u)" != 0 ]; }; then
@@ -295,6 +305,14 @@ if [ ${#packages[@]} -gt 0 ]; then
   # With an old package list, apt requests files that the mirror has replaced.
   install || { apt-get update -qq && install; } ||
     fail "apt-get could not install ${packages[*]}" "see above; then run this again"
+fi
+
+if [ -n "$unpack_haproxy" ]; then
+  say "unpacking haproxy of Debian $haproxy_suite into $haproxy (nothing is installed, and no server starts)"
+  # Beside the other downloads, because it does not use apt's lists.
+  lab/unpack-release.sh $haproxy_suite "$PWD/$haproxy" usr/sbin/haproxy haproxy libc6 libcrypt1 libgcc-s1 libjemalloc2 liblua5.4-0 \
+    'libopentracing-c-wrapper0t64?' 'libopentracing1?' libpcre2-8-0 libssl3t64 libstdc++6 libzstd1 zlib1g >/dev/null &
+  haproxy_pid=$!
 fi
 
 # Downloads the .deb files of packages into a new $work
@@ -387,6 +405,15 @@ if [ -n "$unpack_servers" ]; then
   rm -rf "$servers"
   mv "$work/tree" "$servers"
   chmod 755 "$servers"
+fi
+
+[ -z "$haproxy_pid" ] || wait "$haproxy_pid" || fail "haproxy of Debian $haproxy_suite could not be fetched" "see above; then run this again"
+if [ "${1-}" = --tests ] || [ "${1-}" = --bench ]; then
+  version=$(sed -n 's/^haproxy //p' $haproxy/packages)
+  [[ $version = "$haproxy_branch".* ]] || fail "$haproxy has HAProxy $version, but the proxy runs the branch $haproxy_branch" \
+    "set haproxy_suite in scripts/deps.sh to a suite of Debian that has it, remove that folder, and run this again"
+  lab/haproxy.sh -v >/dev/null || fail "the HAProxy in $haproxy does not start" \
+    "add the package of a missing library to scripts/deps.sh, remove that folder, and run this again"
 fi
 
 await_npm

@@ -59,6 +59,7 @@ const steps = {
     ]
     for (const [program, args, paths] of checks)
       if (paths.length > 0 && (await run(bin(program), [...args, ...paths])) !== 0) sum.failed++
+    await checkLua()
     return true
   },
 }
@@ -82,6 +83,17 @@ if (interrupted) {
 console.log(`\n${sum.cases} test cases with ${sum.passed + sum.failed} assertions, ${sum.skipped} skipped`)
 console.log(`${sum.passed} passed, ${sum.failed} failed`)
 process.exitCode = sum.failed === 0 ? 0 : 1
+
+/** luacheck comes from Debian, so a machine without root may lack it. */
+async function checkLua() {
+  const all = () => (existsSync(join(root, 'src')) ? readdirSync(join(root, 'src'), { recursive: true }) : [])
+  const scripts = (changed ?? all().map((path) => join('src', path))).filter((path) => path.endsWith('.lua'))
+  if (scripts.length === 0) return
+  await installing
+  if (spawnSync('luacheck', ['--version']).error && !flags.includes('--everything'))
+    console.log('The Lua scripts are not checked, because this machine has no luacheck: apt-get install lua-check')
+  else if ((await run('luacheck', ['--quiet', ...scripts])) !== 0) sum.failed++
+}
 
 async function runSuites() {
   announce(suites.join(' and '))

@@ -12,7 +12,7 @@ const PACKAGING = ['packaging', 'scripts', 'Makefile', 'package.json']
 export const VARIABLES = [
   ...['SEED', 'ROUNDS', 'ALL', 'ONLY', 'COMMANDS', 'PAIRS', 'TASKS', 'SAVES', 'FLOOD_SECONDS', 'IDLE', 'RUNS'],
   ...['RECORD', 'RECORD_DOCKER_CLI', 'LIVE_RESTORE', 'DIRECTORY', 'FROM', 'CUTS'],
-  ...['ENGINE', 'ENGINES', 'LAB_ENGINE', 'CADDY', 'COMPOSE', 'BUILDX', 'SWARMD', 'SWARMCTL_NODE'],
+  ...['ENGINE', 'ENGINES', 'LAB_ENGINE', 'HAPROXY', 'CADDY', 'COMPOSE', 'BUILDX', 'SWARMD', 'SWARMCTL_NODE'],
 ]
 
 const IMPORT = /\b(?:from|import) ?\(?['"](\.[^'"]+)['"]/g
