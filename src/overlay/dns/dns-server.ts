@@ -11,6 +11,7 @@ import type { Random } from '../../lib/random.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { answerOf, externalAnswer } from './answer.ts'
+import { ChangeWaits, seenNumber } from './change-waits.ts'
 import { ContainerTransport, type OpenSockets } from './container-transport.ts'
 import { type DnsClient, DnsClients, type EngineView, type KeptAnswer, Shares } from './dns-clients.ts'
 import { ExternalNames } from './external-names.ts'
@@ -81,6 +82,7 @@ const META_TYPES: ReadonlySet<number> = new Set([249, 250, 251, 252, 253, 254])
 export class DnsServer {
   readonly #options: DnsServerOptions
   readonly #table = new NameTable()
+  readonly #changes: ChangeWaits
   readonly #clients: DnsClients
   readonly #forwarder: Forwarder
   readonly #externals: ExternalNames
@@ -99,6 +101,7 @@ export class DnsServer {
   constructor(options: DnsServerOptions) {
     this.#options = options
     const { state, locals, engine, clock, random, forwardPort = 53 } = options
+    this.#changes = new ChangeWaits(clock, random)
     this.#clients = new DnsClients({ state, locals, engine })
     this.#inside = new ContainerTransport(options.openSockets, forwardPort)
     const everywhere = options.udp.find((socket) => socket.address().address === '0.0.0.0') ?? options.udp[0]
@@ -148,6 +151,7 @@ export class DnsServer {
   changed(keys: readonly DataPlaneKey[] | undefined): void {
     const state = this.#options.state()
     this.#table.update(state, keys)
+    this.#changes.changed()
     if (this.#table.hasExternals) this.#refusals.start()
     else this.#refusals.stop()
     const concernsClients = ({ kind, id }: DataPlaneKey) =>
@@ -189,14 +193,17 @@ export class DnsServer {
       return
     }
     this.#connections.add(socket)
+    // A half-open socket would not close before its waiting questions are answered.
+    socket.on('end', () => this.#changes.release(socket))
     socket.on('close', () => {
+      this.#changes.release(socket)
       this.#connections.delete(socket)
       this.#connectionShares.release(owner)
     })
     serveTcp({
       socket,
       clock: this.#options.clock,
-      answer: (message) => this.#answer(address, message, () => MESSAGE_BYTES_MAX),
+      answer: (message) => this.#answer(address, message, () => MESSAGE_BYTES_MAX, socket),
     })
   }
 
@@ -204,6 +211,7 @@ export class DnsServer {
     address: string,
     message: Buffer,
     limitOf: (query: Query) => number,
+    connection?: net.Socket,
   ): Buffer | undefined | Promise<Buffer | undefined> {
     const parsed = parseMessage(message)
     if (parsed.kind === 'fault') return encodeFault(message, parsed.rcode, parsed.questionEnd)
@@ -218,6 +226,13 @@ export class DnsServer {
     }
     if (query.edns && query.edns.version > 0) {
       return encodeReply(message, query, bare(RCODE.BADVERS, true), limitBytes)
+    }
+    const seen = seenNumber(query)
+    if (seen !== undefined && this.#table.isProxy(client.serviceId)) {
+      const reply = { first: 0, authoritative: true, recursion: true }
+      return this.#changes
+        .answer(seen, connection)
+        .then((own) => encodeReply(message, query, { ...reply, ...own }, limitBytes))
     }
     const settling = this.#settling(client, query)
     const owner = settling && this.#ownerOf(address)

@@ -110,6 +110,11 @@ export class NameTable {
     return this.#externals.size > 0
   }
 
+  /** Whether this service is the HTTP proxy. */
+  isProxy(serviceId = ''): boolean {
+    return isProxy(this.#ingress(), serviceId)
+  }
+
   /** The hosts that a client can ask for. */
   externalsOf(networkIds: readonly string[], serviceId = ''): readonly ExternalHost[] {
     return [...this.#externals.values()].flatMap((target) => {
@@ -237,7 +242,7 @@ export class NameTable {
    * addresses up, but only the proxy can connect to them. The host of an external service is told to the proxy alone.
    */
   #backends(serviceId: string, askerId: string): Found {
-    const ingress = [...this.#zones.values()].find(({ network }) => network?.ingress)
+    const ingress = this.#ingress()
     const asked = parseExternalBackend(serviceId)
     const target = asked && this.#externals.get(`${asked.serviceId}/${ingress?.network?.id}`)
     if (asked && target?.service.externalRoutes && isProxy(ingress, askerId))
@@ -254,6 +259,10 @@ export class NameTable {
       type === TYPE.A ? [backendAddress(this.#backendSubnet, text)] : [],
     )
     return { kind: 'addresses', addresses: named(virtual, TASK_TTL_SECONDS) }
+  }
+
+  #ingress(): Zone | undefined {
+    return [...this.#zones.values()].find(({ network }) => network?.ingress)
   }
 
   #network(id: string, record: OverlayNetwork | undefined): void {

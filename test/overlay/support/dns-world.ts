@@ -248,8 +248,12 @@ export class World {
     return decode(reply)
   }
 
+  connect(from: string): net.Socket {
+    return net.connect({ port: this.#port, host: from, localAddress: from })
+  }
+
   async askTcp(names: readonly string[], from = WEB, type: 'A' | 'TXT' = 'A'): Promise<readonly Reply[]> {
-    const socket = net.connect({ port: this.#port, host: from, localAddress: from })
+    const socket = this.connect(from)
     // all at once, followed by the end of the stream: the answers still come
     const packets = names.map((name, id) => query(name, { id, type }))
     socket.end(Buffer.concat(packets.flatMap((packet) => [Buffer.of(packet.length >> 8, packet.length & 255), packet])))
