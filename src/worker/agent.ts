@@ -427,7 +427,6 @@ export class Agent {
       executor,
       dataPlane,
       tasks,
-      proxies,
       usage,
       logs: this.#options.logs,
       localApi,

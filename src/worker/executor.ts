@@ -12,6 +12,7 @@ import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import type { AssignedTask } from '../api/worker-task.ts'
 import { CodedError } from '../lib/errors.ts'
+import type { ProxyDriver } from './proxy/proxy-program.ts'
 import type { TaskCopies } from './written/task-copies.ts'
 
 /** A task's container as the engine shows it. Its state goes back only with a restart, which changes `startedAt`. */
@@ -264,7 +265,7 @@ export interface Executor {
    * The container's log as frames with timestamps (api/logs/log-frames.ts). Output of a terminal becomes stdout frames.
    */
   logs(container: ObservedContainer, options: LogOptions, signal: AbortSignal): AsyncIterable<Uint8Array>
-  /** Gives access to the routing table and the Caddy configuration of a proxy's task. */
+  /** Gives access to the program of a proxy's task. */
   proxyAccess?(taskId: string): ProxyAccess
   /** The folder of this machine with the access log of a proxy's container; undefined if it has none. */
   accessLogFolder?(container: ObservedContainer): Promise<string | undefined>
@@ -288,19 +289,7 @@ export function stepAborted(): CodedError {
   return new CodedError('STEP_ABORTED', 'the step was aborted')
 }
 
-/** Access to a proxy's container: the folder with its routing table, and Caddy's admin API. */
-export interface ProxyAccess {
-  readonly folder: {
-    readonly secret: string | undefined
-    note: string | undefined
-    write(wanted: ReadonlyMap<string, string>): Promise<void>
-  }
-  /** @throws {CodedError} PROXY_REFUSED with Caddy's reason; any other error while Caddy does not answer */
-  load(config: string, signal: AbortSignal): Promise<void>
-  /** The `@id` of the configuration that Caddy has. */
-  loadedId(signal: AbortSignal): Promise<string>
+export interface ProxyAccess extends ProxyDriver {
   /** The status of the answer to a trial request (proxy/probe.ts). */
   probe(request: { readonly host: string; readonly path: string }, signal: AbortSignal): Promise<number>
-  /** The version of Go that Caddy was built with; empty if Caddy does not tell. */
-  goVersion(signal: AbortSignal): Promise<string>
 }

@@ -1,4 +1,4 @@
-// The real Caddy behind a CDN or load balancer. test/soak/proxy/front.test.ts has HAProxy in front of a cluster.
+// The real HAProxy behind a CDN or load balancer. test/soak/proxy/front.test.ts has HAProxy in front of a cluster.
 
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
@@ -19,8 +19,7 @@ const HTTP = 'io.swarmctl.http'
 const [FRONT, STRANGER] = ['127.0.1.1', '127.0.2.1']
 const [CLIENT, ADMIN] = ['198.51.100.7', '192.0.2.1']
 
-const { tasks, serve, load, isOld } = await realProxy(t)
-const skip = isOld && 'Caddy 2.6 has no trusted proxies'
+const { tasks, serve, load } = await realProxy(t)
 for (const name of ['web', 'admin', 'plain', 'traefik']) await tasks.start(name)
 const lines = createServer((socket) => {
   let received = ''
@@ -58,7 +57,7 @@ function told(): string {
 
 const SECURE = { 'x-forwarded-proto': 'https', 'x-forwarded-for': CLIENT }
 
-quickTest('a trusted proxy names the client and its scheme', { skip }, async (t) => {
+quickTest('a trusted proxy names the client and its scheme', async (t) => {
   await behind({})
   t.has(await ask('http://a.test', { from: FRONT, headers: SECURE }), { status: 308 }, 'not without the setting')
   await behind({ [`${HTTP}.trusted-proxies`]: '127.0.1.0/24\n10.9.9.9, 2001:db8::/32' })
@@ -79,7 +78,7 @@ quickTest('a trusted proxy names the client and its scheme', { skip }, async (t)
   })
 })
 
-quickTest('a client can forge nothing, neither directly nor through a proxy that appends', { skip }, async (t) => {
+quickTest('a client can forge nothing, neither directly nor through a proxy that appends', async (t) => {
   const forged = {
     'x-real-ip': ADMIN,
     'x-forwarded-host': 'evil.test',
@@ -103,7 +102,7 @@ quickTest('a client can forge nothing, neither directly nor through a proxy that
   }
 })
 
-quickTest('an entry counts in each usual form, and an unreadable one hides all before it', { skip }, async (t) => {
+quickTest('an entry counts in each usual form, and an unreadable one hides all before it', async (t) => {
   const proxies = (count: number): string => ', 10.9.9.9'.repeat(count)
   for (const [appended = '', client] of [
     ['[2001:db9::1]:44', '2001:db9::1'],
@@ -131,7 +130,7 @@ quickTest('an entry counts in each usual form, and an unreadable one hides all b
   }
 })
 
-soakTest('another header names the client, and only a trusted proxy sets it', { skip }, async (t) => {
+soakTest('another header names the client, and only a trusted proxy sets it', async (t) => {
   await behind({ [`${HTTP}.trusted-proxies`]: FRONT, [`${HTTP}.trusted-proxies.header`]: 'CF-Connecting-IP' })
   const headers = { 'x-forwarded-for': ADMIN, 'cf-connecting-ip': CLIENT, cf_connecting_ip: ADMIN }
   for (const [from, client] of [
@@ -144,7 +143,7 @@ soakTest('another header names the client, and only a trusted proxy sets it', { 
   }
 })
 
-soakTest('an ACME server that the front has redirected to HTTPS gets its answer', { skip }, async (t) => {
+soakTest('an ACME server that the front has redirected to HTTPS gets its answer', async (t) => {
   const { sites, store } = labelSites(
     { web: { [HTTP]: 'a.test' } },
     { cluster: { [`${HTTP}.trusted-proxies`]: FRONT, [`${HTTP}.acme`]: 'https://acme.test/dir' } },
@@ -174,7 +173,7 @@ async function withProxyLine(url: string, localAddress: string, client: string):
   )
 }
 
-soakTest('the PROXY protocol counts from listed ranges only, on both ports', { skip }, async (t) => {
+soakTest('the PROXY protocol counts from listed ranges only, on both ports', async (t) => {
   await behind({ [`${HTTP}.proxy-protocol.from`]: FRONT })
   t.equal(await withProxyLine('https://a.test', FRONT, CLIENT), '200')
   t.equal(told(), `${CLIENT} ${CLIENT} https 443 a.test`)
@@ -187,13 +186,3 @@ soakTest('the PROXY protocol counts from listed ranges only, on both ports', { s
   for (const from of [FRONT, STRANGER])
     t.has(await ask('https://a.test', { from }), { status: 200 }, 'without the line')
 })
-
-quickTest(
-  'Caddy 2.6 closes a route that allows addresses, since it cannot see the client',
-  { skip: !isOld && 'only for Caddy 2.6' },
-  async (t) => {
-    await behind({ [`${HTTP}.trusted-proxies`]: FRONT })
-    t.has(await ask('https://admin.test', { from: FRONT, headers: SECURE }), { status: 503 })
-    t.has(await ask('https://a.test', { from: FRONT, headers: SECURE }), { status: 200 })
-  },
-)

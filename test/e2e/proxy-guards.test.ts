@@ -1,31 +1,26 @@
-// Our own labels for guards, headers and tasks that speak HTTPS, with the real Caddy.
+// Our own labels for guards, headers and tasks that speak HTTPS, with the real HAProxy.
 
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import fc from 'fast-check'
 import t from 'tap'
 import { WebSocket, WebSocketServer } from 'ws'
-import { PROXY_FOLDER } from '../../src/api/http/site.ts'
 import { regexOf } from '../../src/api/routes/go-regex.ts'
 import { orElse } from '../../src/api/routes/route-values.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate } from '../../src/manager/http/web-certificates.ts'
-import { PASSWORD_SOCKET } from '../../src/worker/caddy/caddy-basic-auth.ts'
-import { PasswordSockets } from '../../src/worker/proxy/password-sockets.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { aConfig, aSecret } from '../support/objects.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
-import { ask, open, realProxy } from '../support/real-proxy.ts'
+import { ask, realProxy } from '../support/real-proxy.ts'
 import { quickTest, soakTest } from '../support/soak.ts'
-import { authServer, login, routed, WEAK_USERS } from './support/label-cases.ts'
+import { authServer, login, routed } from './support/label-cases.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
-const { tasks, serve, load, isOld } = await realProxy(t)
-const current = { skip: isOld && 'Caddy 2.6 gets only the first steps' }
+const { tasks, serve, load } = await realProxy(t)
 const objects = [
   aSecret('users', { spec: { Name: 'users', Data: btoa(ANN) } }),
   aConfig('root', { spec: { Name: 'root', Data: btoa(WEB_ROOT.certPem) } }),
@@ -54,7 +49,7 @@ const posing = {
 }
 const good = { cookie: 'session=good' }
 
-quickTest('only the proxy names the user, on every route of the service', current, async (t) => {
+quickTest('only the proxy names the user, on every route of the service', async (t) => {
   const options = {
     'basic-auth.user-header': 'remote-user',
     'basic-auth.remove-header': 'on',
@@ -72,7 +67,7 @@ quickTest('only the proxy names the user, on every route of the service', curren
   t.same(seen('remote-user'), [])
 })
 
-quickTest('forward auth decides, and only its headers reach the task', current, async (t) => {
+quickTest('forward auth decides, and only its headers reach the task', async (t) => {
   const options = {
     'forward-auth': 'http://auth:8080/verify',
     'forward-auth.headers': 'Remote-User,Remote-Groups',
@@ -94,45 +89,7 @@ quickTest('forward auth decides, and only its headers reach the task', current, 
   sockets.close()
 })
 
-quickTest('no connection is used again if its request could go on to another server', current, async (t) => {
-  const connections: Record<string, number> = {}
-  for (const [name, status] of Object.entries({ login: 200, guarded: 200, failing: 500, pages: 200 })) {
-    const { server } = await tasks.start(name, (_, response) =>
-      response.writeHead(status, { 'content-length': 0 }).end(),
-    )
-    server.on('connection', () => {
-      connections[name] = (connections[name] ?? 0) + 1
-    })
-  }
-  await serve({
-    guarded: own('a.test', { 'forward-auth': 'http://login:8080' }),
-    failing: routed('b', { 'errors.status': '500', 'errors.service': 'pages' }),
-    login: {},
-    pages: { 'traefik.http.services.pages.loadbalancer.server.port': '8080' },
-  })
-  for (let round = 0; round < 3; round++) {
-    t.same([(await ask('https://a.test')).status, (await ask('https://b.test')).status], [200, 500])
-  }
-  t.same(connections, { login: 3, guarded: 1, failing: 3, pages: 3 })
-})
-
-quickTest('a connection to the worker ends with its check of a password', current, async (t) => {
-  const worker = new PasswordSockets()
-  await worker.open('proxy', PROXY_FOLDER)
-  t.teardown(() => worker.close('proxy'))
-  await tasks.start('stream', (_, response) => response.write('begun'))
-  await serve({ stream: routed('a', { 'basicauth.users': `${ANN},${WEAK_USERS}` }) })
-  const sockets = (): number => readFileSync('/proc/net/unix', 'utf8').split(PASSWORD_SOCKET).length
-  const before = sockets()
-  // The worker refuses ann, whose hash Caddy then checks. She has more open answers than Caddy has connections to the worker.
-  for (const user of ['bob', 'ann', 'ann', 'ann', 'bob']) {
-    const answer = await open('https://a.test', login(`${user}:open`))
-    t.teardown(() => void answer.destroy())
-    t.same([answer.statusCode, sockets()], [200, before], user)
-  }
-})
-
-soakTest('a route is closed while its auth server is missing or broken', current, async (t) => {
+soakTest('a route is closed while its auth server is missing or broken', async (t) => {
   await tasks.start('broken', ({ socket }) => socket.destroy())
   for (const [url, status] of [
     ['http://missing', 503],
@@ -144,7 +101,7 @@ soakTest('a route is closed while its auth server is missing or broken', current
   t.notOk(tasks.received.some(({ url }) => url === '/secret'))
 })
 
-soakTest('an auth server can be a host of the proxy, or one outside', current, async (t) => {
+soakTest('an auth server can be a host of the proxy, or one outside', async (t) => {
   tasks.addresses.set('sso.example', tasks.addresses.get('auth')!)
   for (const url of ['https://sso.test/verify', 'http://sso.example:8080/verify']) {
     await serve({ web: own('a.test', { 'forward-auth': url }), auth: own('sso.test', {}) })
@@ -154,7 +111,7 @@ soakTest('an auth server can be a host of the proxy, or one outside', current, a
   }
 })
 
-quickTest('headers, HSTS and CORS also reach refusals, and a preflight needs no password', current, async (t) => {
+quickTest('headers, HSTS and CORS also reach refusals, and a preflight needs no password', async (t) => {
   const options = {
     'basic-auth': 'users',
     redirect: 'off',
@@ -192,7 +149,7 @@ quickTest('headers, HSTS and CORS also reach refusals, and a preflight needs no 
   )
 })
 
-soakTest('the proxy verifies a task that speaks HTTPS, unless a label says otherwise', current, async (t) => {
+soakTest('the proxy verifies a task that speaks HTTPS, unless a label says otherwise', async (t) => {
   const { certPem: cert, keyPem: key } = newHostCertificate(WEB_ROOT, 'inner.test', {
     nowMs: Date.now(),
     random: new SeededRandom(2),
@@ -223,7 +180,7 @@ soakTest('the proxy verifies a task that speaks HTTPS, unless a label says other
     t.has(await ask(`https://${url}`), { status, ...(status === 200 && { body: url.split('/')[0] }) }, url)
 })
 
-soakTest('a condition also limits the redirect to HTTPS, and no spelling leads around it', current, async (t) => {
+soakTest('a condition also limits the redirect to HTTPS, and no spelling leads around it', async (t) => {
   const rule = 'HostRegexp(`^[a-z]+\\.b\\.test$`) && PathRegexp(`^/admin`)'
   const labels = { ...routed('a', { 'basicauth.users': ANN }), 'traefik.http.routers.a-plain.rule': rule }
   const others = {
@@ -242,7 +199,7 @@ soakTest('a condition also limits the redirect to HTTPS, and no spelling leads a
     t.equal((await ask(`http://${url}`, { method })).status, status, url)
 })
 
-soakTest('Caddy compiles every regular expression that labels may have', current, async (t) => {
+soakTest('Caddy compiles every regular expression that labels may have', async (t) => {
   const unit = fc.constantFrom(
     ...String.raw`( ) (?: (?i) (?P<a> [ [^ ] - a z 0 \d \. \b \ * + ? | ^ $ {2} {40,} {3,1} { } , : .`.split(' '),
   )

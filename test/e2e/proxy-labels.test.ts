@@ -1,10 +1,8 @@
-// With the same labels, the real Caddy gives clients, tasks and auth servers what Traefik 3.7 gives them.
+// With the same labels, the real HAProxy gives clients, tasks and auth servers what Traefik 3.7 gives them.
 // RECORD=1 asks the real Traefik instead, and stores what it does.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
-import { PROXY_FOLDER } from '../../src/api/http/site.ts'
-import { PasswordSockets } from '../../src/worker/proxy/password-sockets.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, realProxy } from '../support/real-proxy.ts'
 import type { RecordingTasks } from '../support/recording-tasks.ts'
@@ -76,10 +74,9 @@ if (process.env.RECORD) {
   writeFileSync(RECORDED, `${JSON.stringify(await observeAll(await traefikOnLabels(t, services, start)), null, 2)}\n`)
   t.pass('recorded')
 } else {
-  const { tasks, serve, isOld } = await realProxy(t)
-  t.test('labels do what they do in Traefik', { skip: isOld && 'Caddy 2.6 gets only the first steps' }, async (t) => {
+  const { tasks, serve } = await realProxy(t)
+  t.test('labels do what they do in Traefik', async (t) => {
     await start(tasks)
-    await new PasswordSockets().open('proxy', PROXY_FOLDER)
     const problems = await serve(services)
     t.same(problems, [])
     const ours = await observeAll(tasks)

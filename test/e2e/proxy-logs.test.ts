@@ -1,4 +1,4 @@
-// `swarmctl route logs` and the metrics of routes, from the files of the real Caddy. A second proxy is a folder with lines
+// `swarmctl route logs` and the metrics of routes, from the files of the real HAProxy. A second proxy is a folder with lines
 // that the first one has written.
 
 import { spawn } from 'node:child_process'
@@ -17,8 +17,8 @@ import { ROUTE_METRICS } from '../../src/daemon/metrics/route-metrics.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
+import { HAPROXY } from '../../src/worker/haproxy/haproxy.ts'
 import { accessLogStream, answerCountStream } from '../../src/worker/proxy/access-log-stream.ts'
-import { LOG_FOLDER } from '../../src/worker/caddy/caddy-access-log.ts'
 import { RequestCounter } from '../../src/worker/proxy/request-counter.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { labelSites } from '../support/label-sites.ts'
@@ -32,7 +32,8 @@ enterOwnNetwork()
 t.setTimeout(300_000)
 
 const HTTP = 'io.swarmctl.http'
-const FILE = `${LOG_FOLDER}/access.log`
+const LOG_FOLDER = HAPROXY.logFolder
+const FILE = `${LOG_FOLDER}/access-00000001.log`
 const SERVICES = {
   web: { [HTTP]: 'a.test,*.wild.test,b.test' },
   api: { [HTTP]: 'a.test/api', [`${HTTP}.basic-auth`]: 'users', [`${HTTP}.strip-prefix`]: 'on' },
@@ -41,8 +42,7 @@ const SERVICES = {
 const objects = [aSecret('users', { spec: { Name: 'users', Data: btoa(ANN) } })]
 const clock = new SystemClock()
 
-const { tasks, serve, isOld } = await realProxy(t)
-const skip = isOld && 'Caddy 2.6 writes no access log'
+const { tasks, serve } = await realProxy(t)
 for (const name of Object.keys(SERVICES))
   await tasks.start(name, ({ url }, response) => {
     if (url === '/crash') response.destroy()
@@ -100,7 +100,7 @@ async function entries(...args: string[]): Promise<readonly (AccessEntry & { rea
   return lines.map((line) => JSON.parse(line) as AccessEntry & { readonly Node: string })
 }
 
-t.test('each request has a line with its client, route and service, and no credentials', { skip }, async (t) => {
+t.test('each request has a line with its client, route and service, and no credentials', async (t) => {
   const headers = { authorization: `Basic ${btoa('ann:open')}`, cookie: 'session=hush', 'x-api-key': 'hush' }
   await ask('https://a.test/api/x?y', {
     from: '127.0.1.1',
@@ -142,7 +142,7 @@ t.test('each request has a line with its client, route and service, and no crede
   t.notMatch(written().join(), new RegExp(`hush|${btoa('ann:open')}`))
 })
 
-soakTest('filters, and the last requests of all proxies by time', { skip }, async (t) => {
+soakTest('filters, and the last requests of all proxies by time', async (t) => {
   const statuses = async (...args: string[]) => (await entries(...args)).map(({ Status }) => Status)
   t.same(await statuses('A.test', '--status=4xx', '--status=300-308'), [401, 404, 308])
   t.same(await statuses('api', '--tail=1'), [401])
@@ -159,7 +159,7 @@ soakTest('filters, and the last requests of all proxies by time', { skip }, asyn
   t.match(await logs('--tail=10001'), { code: 1, stderr: 'must be a number from 0 to 10000' })
 })
 
-quickTest('the metrics have a series for each route, whatever the host', { skip }, async (t) => {
+quickTest('the metrics have a series for each route, whatever the host', async (t) => {
   for (let at = 0; at < 20; at++) for (const url of [`https://${at}.wild.test`, `http://${at}.test`]) await ask(url)
   await until(() => counter.counts.reduce((sum, { durations }) => sum + durations.count, 0) === 47)
   const scrape = { state: { kind: 'inactive' }, membership: { routes: counter.counts } } as unknown as Scrape
@@ -177,7 +177,7 @@ quickTest('the metrics have a series for each route, whatever the host', { skip 
   await until(() => counter.counts.length === 2)
 })
 
-quickTest('the answers of a service are counted by task, and those before a release apart', { skip }, async (t) => {
+quickTest('the answers of a service are counted by task, and those before a release apart', async (t) => {
   const sinceMs = clock.wallMs() + 1
   await setTimeout(2)
   const before = written().length
@@ -191,33 +191,29 @@ quickTest('the answers of a service are counted by task, and those before a rele
   t.same(JSON.parse(await counts(Infinity)), { earlier: { requests: 3, errors: 1 } })
 })
 
-soakTest(
-  'a follower gets new requests as text, also after the files roll, and they stay bounded',
-  { skip },
-  async (t) => {
-    const before = written().length
-    await ask('https://a.test/missing', { headers: { host: 'A.test.:443' } })
-    await until(() => written().length > before)
-    const child = spawn(process.execPath, [...CLI, 'route', 'logs', '--follow', '--tail=1', '--status=404', 'a.test'])
-    const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-    const next = async (): Promise<unknown> => (await lines.next()).value
-    t.match(await next(), /^20\S+Z n1 web 127.0.0.1 - GET A.test.:443 \/missing 404 5B \d+\.\dms ""$/)
-    const agent = Buffer.from('a\u009b2J\u202e\t"b').toString('latin1')
-    await ask('https://a.test/missing', { headers: { 'user-agent': agent } })
-    t.match(await next(), String.raw`ms "a\u009b2J\u202e\t\"b"`)
-    // JSON makes six bytes of each invalid one.
-    for (let count = 0; count < 12; count++)
-      await ask('http://other.test', { headers: { referer: '\xff'.repeat(800_000) } })
-    await ask('https://a.test/missing', { method: 'PUT' })
-    t.match(await next(), ' PUT ')
-    await until(() => readdirSync(LOG_FOLDER).length === 4)
-    for (const name of readdirSync(LOG_FOLDER)) t.ok(statSync(`${LOG_FOLDER}/${name}`).size <= 10 * 2 ** 20)
-    child.kill('SIGINT')
-    t.same(await once(child, 'exit'), [0, null])
-  },
-)
+soakTest('a follower gets new requests as text, also after the files roll, and they stay bounded', async (t) => {
+  const before = written().length
+  await ask('https://a.test/missing', { headers: { host: 'A.test.:443' } })
+  await until(() => written().length > before)
+  const child = spawn(process.execPath, [...CLI, 'route', 'logs', '--follow', '--tail=1', '--status=404', 'a.test'])
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
+  const next = async (): Promise<unknown> => (await lines.next()).value
+  t.match(await next(), /^20\S+Z n1 web 127.0.0.1 - GET A.test.:443 \/missing 404 5B \d+\.\dms ""$/)
+  const agent = Buffer.from('a\u009b2J\u202e\t"b').toString('latin1')
+  await ask('https://a.test/missing', { headers: { 'user-agent': agent } })
+  t.match(await next(), String.raw`ms "a\u009b2J\u202e\t\"b"`)
+  // JSON makes six bytes of each invalid one.
+  for (let count = 0; count < 12; count++)
+    await ask('http://other.test', { headers: { referer: '\xff'.repeat(800_000) } })
+  await ask('https://a.test/missing', { method: 'PUT' })
+  t.match(await next(), ' PUT ')
+  await until(() => readdirSync(LOG_FOLDER).length === 4)
+  for (const name of readdirSync(LOG_FOLDER)) t.ok(statSync(`${LOG_FOLDER}/${name}`).size <= 10 * 2 ** 20)
+  child.kill('SIGINT')
+  t.same(await once(child, 'exit'), [0, null])
+})
 
-soakTest('a proxy that does not answer is named, and the setting turns the log off', { skip }, async (t) => {
+soakTest('a proxy that does not answer is named, and the setting turns the log off', async (t) => {
   addProxy('lost-and-ended', { desiredState: 'shutdown', status: statusOf('orphaned', { container }) })
   t.match(await logs('--tail=1'), { code: 0 })
   addProxy('lost-and-down', { desiredState: 'shutdown' })

@@ -1,4 +1,4 @@
-// What the real Caddy does with requests, without a lab. test/e2e/proxy-twin.test.ts compares it with Traefik.
+// What the real HAProxy does with requests, without a lab. test/e2e/proxy-twin.test.ts compares it with Traefik.
 
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
@@ -7,6 +7,7 @@ import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { HELD_ADDRESS, HELD_PREFIX } from '../../src/api/networks/backend-address.ts'
 import type { Labels } from '../../src/api/spec.ts'
+import { labelSites } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
 import { type Application, echo, type Received, type RecordingTask } from '../support/recording-tasks.ts'
@@ -15,7 +16,7 @@ import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 enterOwnNetwork()
 t.setTimeout(300_000)
 const HTTP = 'io.swarmctl.http'
-const { tasks, serve, log, reloads, isOld } = await realProxy(t)
+const { tasks, serve, load, log, reloads } = await realProxy(t)
 
 const times = <T>(count: number, make: () => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, make))
@@ -88,7 +89,7 @@ quickTest('a request that no task has received finds a task, with its whole body
   const [one, two] = await fragile('gone', false)
   one?.crash()
   two?.crash()
-  const body = isOld ? '' : 'x'.repeat(100_000)
+  const body = 'x'.repeat(100_000)
   const answers = await times(20, () => seen('http://a.test/unsent', { method: 'POST', body }))
   t.ok(answers.every((received) => received.body === body))
   t.equal(arrivals('/unsent'), 20)
@@ -99,13 +100,13 @@ quickTest('a service without tasks gets a plain page and one line in the log', a
   const before = log().length
   t.has(await ask('http://a.test/nobody'), { status: 503, body: 'The service has no running task.\n' })
   while (!log().at(-1)?.includes('/nobody')) await ask('http://b.test/')
-  t.match(log().slice(before), { length: 1, 0: 'no upstreams available' })
+  t.match(log().slice(before), { length: 1, 0: '503 GET a.test/nobody none: the service has no running task' })
 })
 
 soakTest('a request for a held service outlasts one for a service that is just down', async (t) => {
   tasks.addresses.set(`${HELD_PREFIX}away`, [HELD_ADDRESS])
   await serve({ away: routed('http://a.test'), down: routed('http://b.test') })
-  const body = isOld ? '' : 'order'
+  const body = 'order'
   const held = seen('http://a.test/', { method: 'POST', body })
   // Without the hold, the first request must be the first to give up.
   await sleep(500)
@@ -189,7 +190,7 @@ quickTest('compression keeps tags, ranges and event streams intact', async (t) =
 quickTest('compress=off leaves an answer as it is', async (t) => {
   const before = reloads()
   await serve({ files: routed('a.test', { compress: 'off' }) })
-  if (!isOld) t.equal(reloads(), before, "no reload, since most routes from Traefik's labels are like this")
+  t.equal(reloads(), before, "no reload, since most routes from Traefik's labels are like this")
   t.has(await ask('https://a.test/', gzip()), { body: TEXT, headers: { 'content-length': String(TEXT.length) } })
 })
 
@@ -274,3 +275,38 @@ for (const [main, canary] of firstOrRest([
     },
   )
 }
+
+quickTest("only challenges for the cluster's own hosts are answered", async (t) => {
+  await tasks.start('mail', (_request, response) => response.end('own'))
+  const services = {
+    mail: { [HTTP]: 'http://mail.test,secure.test,http://*.wild.test', [`${HTTP}.acme`]: 'off' },
+    shop: { [HTTP]: 'shop.test,shop.wild.test' },
+  }
+  const answerTo = async (origin: string) => {
+    const { status, body } = await ask(`${origin}/.well-known/acme-challenge/x`)
+    return body || status
+  }
+  const acme = { [`${HTTP}.acme`]: 'https://acme.test/dir' }
+  const { sites } = labelSites(services, { cluster: acme })
+  await load(sites, { thumbprint: 'thumb' })
+  for (const origin of ['http://mail.test', 'http://MAIL.test.:80', 'http://a.wild.test', 'https://secure.test'])
+    t.equal(await answerTo(origin), 'own', origin)
+  t.equal(await answerTo('http://secure.test'), 308)
+  for (const origin of ['http://shop.test', 'http://shop.wild.test', 'http://not-here-yet.test'])
+    t.equal(await answerTo(origin), 'x.thumb', origin)
+
+  await load(labelSites(services, { cluster: { ...acme, [`${HTTP}.acme.dns-hook`]: '/hook' } }).sites, {
+    thumbprint: 'thumb',
+  })
+  t.equal(await answerTo('http://shop.test'), 308, 'the cluster orders through DNS')
+})
+
+quickTest('scripts can read the sticky cookie, and the cookies of a task keep their attributes', async (t) => {
+  const own = 'own=1; Path=/; HttpOnly; SameSite=Lax'
+  await tasks.start('jar', (_request, response) => response.setHeader('Set-Cookie', own).end())
+  await serve({ jar: { [HTTP]: 'http://a.test,b.test', [`${HTTP}.sticky`]: 'on' } })
+  const cookies = async (url: string) =>
+    (await ask(url)).headers['set-cookie']?.map((line) => line.replace(/^\w+=\w{64}/, ''))
+  t.same(await cookies('http://a.test'), [own, '; Path=/'])
+  t.same(await cookies('https://b.test'), [own, '; Path=/; Secure; SameSite=None'])
+})

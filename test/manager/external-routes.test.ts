@@ -8,10 +8,8 @@ import type { Labels } from '../../src/api/spec.ts'
 import { listRoutes, whyRoutes } from '../../src/manager/control/routes/routes.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { traefikRoutes } from '../../src/traefik/traefik-labels.ts'
-import { accessEntry, parseLogLine } from '../../src/worker/caddy/caddy-access-log.ts'
-import { caddyConfig } from '../../src/worker/caddy/caddy-config.ts'
-import { routeHandlers } from '../../src/worker/caddy/caddy-handlers.ts'
-import { tableFiles } from '../../src/worker/caddy/table-files.ts'
+import { siteFile } from '../../src/worker/haproxy/site-table.ts'
+import { accessEntry, parseLogLine } from '../../src/worker/proxy/access-log.ts'
 import { aService, aTask, statusOf } from '../support/objects.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 
@@ -72,7 +70,7 @@ t.test('HTTPS goes to port 443, and verifies the name that the Host header has',
   }
   t.has(await backendOf(hidden), { tls: { name: 'box.lan' } })
   const { site } = await start(service('nas', { ...hidden, [EXTERNAL]: '2001:db8::1' }))
-  t.match(JSON.stringify(caddyConfig([site()], '', 'current')), '|[2001:db8::1]')
+  t.match(siteFile(site()).text, '["outsideHost"]="[2001:db8::1]"')
 })
 
 t.test('a canary without tasks gets its share', async (t) => {
@@ -101,23 +99,15 @@ t.test("Caddy asks the node's name server for the host, in each form of its conf
     service('nas', { ...NAS, [`${HTTP}.forward-auth`]: 'http://sso:9091' }),
     service('sso', { [EXTERNAL]: '192.0.2.7' }),
   )
-  const open = { ...site(), routes: site().routes.map((route) => ({ ...route, steps: [] })) }
-  for (const dialect of ['current', '2.6'] as const) {
-    const config = JSON.stringify(caddyConfig([open], '', dialect))
-    t.match(config, /external\.80\.nas\b/, dialect)
-    t.notMatch(config, /"(name|dial)":"box|"ipv6":false/, dialect)
-  }
-  t.match([...tableFiles(open, 'current').files.keys()].join(), '|external.80.nas|')
-  const guarded = JSON.stringify(caddyConfig([site()], '', 'current'))
-  t.match(guarded, '|external.9091.sso|')
-  t.notMatch(guarded, '"dial":"192')
+  const names = siteFile(site()).text.match(/(?<=\["name"\]=")[^"]+/g)
+  t.same(names, ['external.9091.sso.backends.swarmctl', 'external.80.nas.backends.swarmctl'])
 })
 
 t.test('the access log tells the service from its host', async (t) => {
   const entry = (name: string) =>
     accessEntry(parseLogLine(JSON.stringify({ ts: 1, duration: 0, status: 200, request: {}, service: name }))!)
-  const { route } = await start(service('nas', NAS))
-  const [, logged = ''] = /"service":"(nas[^"]*)"/.exec(JSON.stringify(routeHandlers(route(), 'current'))) ?? []
+  const { site } = await start(service('nas', NAS))
+  const [, logged = ''] = /\["service"\]="([^"]*)"/.exec(siteFile(site()).text) ?? []
   t.has(entry(logged), { Service: 'nas', External: 'box.lan' })
   t.notOk('External' in entry('web'))
 })

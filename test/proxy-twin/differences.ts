@@ -13,8 +13,8 @@ const pattern = (text: TemplateStringsArray, ...parts: readonly string[]): RegEx
   new RegExp(`^h[12] ${String.raw(text, ...parts).replaceAll(' | ', ' \\| ')}$`)
 
 const NO_ANSWER = '(dies before the answer.*|dies in the header|speaks no HTTP)'
-const OWN_PAGE = `(${NO_ANSWER}|no route|no password|foreign address|body over the limit|redirect (by .*|of a POST))`
-const ROUTED_OTHERWISE = String.raw`(prefix and dots \S+|prefix in capitals|HTTPS route on port 80)`
+const OWN_PAGE = `(${NO_ANSWER}|path /a%zz|no route|no password|foreign address|body over the limit|redirect (by .*|of a POST))`
+const HTTP_3 = String.raw`h3=":443"; ma=\d+`
 const PAGE_FACTS = 'client (BODY|content-length|content-type|x-content-type-options)'
 
 export const DIFFERENCES: readonly Difference[] = [
@@ -22,7 +22,6 @@ export const DIFFERENCES: readonly Difference[] = [
     title: 'untidy paths',
     lines: [
       pattern`(?:untidy )?path (\S+) | task REQUEST | .* | GET \1`,
-      pattern`prefix /api%2Fa | task REQUEST | GET /a | GET /%2Fa`,
       pattern`prefix and dots \S+ | (client STATUS | 200 | 400|task \S+ | .* | -|${PAGE_FACTS} | .*)`,
     ],
   },
@@ -39,26 +38,27 @@ export const DIFFERENCES: readonly Difference[] = [
     lines: [pattern`other forwarded headers | task (forwarded|x\.real\.ip|x_forwarded_user) | .* | -`],
   },
   {
-    title: '`Via`, `Server` and `Date` of an answer',
+    title: '`:443` in a host, over HTTP/2',
+    lines: [pattern`host \S+:443 | task (x-forwarded-)?host | (\S+):443 | \2`],
+  },
+  { title: '`Expect`, over HTTP/2', lines: [pattern`Expect accepted | task expect | - | 100-continue`] },
+  {
+    title: '`Alt-Svc`',
     lines: [
-      pattern`.* | client via | - | 1\.[01] Caddy`,
-      pattern`.* | client via | 1.1 cache | 1.1 Caddy(,| \+\+) 1.1 cache`,
-      pattern`(${OWN_PAGE}|${ROUTED_OTHERWISE}|early hints) | client (hint )?server | - | Caddy`,
-      pattern`(WebSocket|other upgrade) | client (server | - | Caddy|date | - | NOW)`,
+      pattern`own Alt-Svc | client alt-svc | .* clear | ${HTTP_3}`,
+      pattern`(OPTIONS \*|path /a%zz|Expect accepted|early hints) | client alt-svc | - | ${HTTP_3}`,
+      pattern`(WebSocket|other upgrade|early hints) | client (hint )?alt-svc | ${HTTP_3} | -`,
     ],
   },
-  { title: "a task's `Alt-Svc`", lines: [pattern`own Alt-Svc | client alt-svc | .* clear | h3=":443"; ma=\d+`] },
   {
-    title: 'no `Content-Type`',
-    lines: [
-      pattern`no Content-Type | client content-type | - | text/html; charset=utf-8`,
-      pattern`no Content-Type and nosniff | client content-type | - | application/octet-stream`,
-    ],
+    title: 'an answer in HTTP/1.0',
+    lines: [pattern`answer until the end | client (connection | close|transfer-encoding | chunked) | -`],
   },
   {
     title: 'compression',
     lines: [
       pattern`compress (?!text \|).* | client vary | Accept-Encoding | -`,
+      pattern`compress text | client transfer-encoding | - | chunked`,
       pattern`compress image | client (content-encoding | gzip | -|content-length | - | 2200)`,
     ],
   },
@@ -66,6 +66,7 @@ export const DIFFERENCES: readonly Difference[] = [
     title: "the proxy's own pages",
     lines: [
       pattern`${OWN_PAGE} | ${PAGE_FACTS} | .*`,
+      pattern`path /a%zz | client (END | broken | -|STATUS | - | 400|date | - | NOW)`,
       pattern`(dies in the header|speaks no HTTP) | client STATUS | 500 | 502`,
     ],
   },
@@ -78,25 +79,10 @@ export const DIFFERENCES: readonly Difference[] = [
     ],
   },
   {
-    title: '`redirectregex` with several matches',
-    lines: [pattern`redirect by two matches | client location | (.*)/a/new\?b | \1/a/old\?b`],
-  },
-  {
     title: 'the sticky cookie',
-    lines: [pattern`sticky | client set-cookie | .* | task=\w{64}; Path=/; Secure; SameSite=None \+\+ own=1`],
+    lines: [pattern`sticky | client set-cookie | .* | own=1 \+\+ task=\w{64}; Path=/; Secure; SameSite=None`],
   },
 ]
-
-/** What Caddy 2.6 adds to these. */
-export const OLD_CADDY: Difference = {
-  title: 'with Caddy 2.6',
-  lines: [
-    pattern`.* | client server | (- | Caddy|app/1 | Caddy(,| \+\+) app/1)`,
-    pattern`(Expect accepted|early hints) | client alt-svc | - | h3=.*`,
-    pattern`dies between chunks | client END | broken | -`,
-    pattern`sticky | client set-cookie | .* | task=\w{64}; Path=/ \+\+ own=1`,
-  ],
-}
 
 export function differingLines(traefik: Observed, ours: Observed): readonly string[] {
   const keys = (a: object = {}, b: object = {}): readonly string[] => Object.keys({ ...a, ...b })

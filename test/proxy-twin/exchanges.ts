@@ -124,7 +124,10 @@ const REQUESTS: Readonly<Record<string, Exchange>> = {
   },
   WebSocket: {
     headers: [...HANDSHAKE, 'Sec-WebSocket-Protocol: a, b'],
-    answer: [lines(101, ...UPGRADE, 'Sec-WebSocket-Protocol: a'), 'frame'],
+    answer: [
+      lines(101, ...UPGRADE, 'Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=', 'Sec-WebSocket-Protocol: a'),
+      'frame',
+    ],
     onlyHttp1: true,
   },
   'WebSocket refused': { headers: HANDSHAKE, answer: whole(403, 'no', TYPE), onlyHttp1: true },

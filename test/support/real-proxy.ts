@@ -1,26 +1,24 @@
-// The real Caddy without a lab, on its usual ports, configured by the worker's own code. Needs enterOwnNetwork.
-// Needs: caddy
+// The real HAProxy without a lab, on its usual ports, started and configured by the worker's own code. Needs enterOwnNetwork.
+// Needs: haproxy
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { type IncomingHttpHeaders, type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { request as secureRequest } from 'node:https'
-import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { Test } from 'tap'
 import { findServer } from '../../lab/image-sources.ts'
 import { DEFAULT_PROXY_SETTINGS, proxySettings } from '../../src/api/http/proxy-settings.ts'
-import { PROXY_FOLDER, PROXY_START_FILE, type Site, type SitesMessage } from '../../src/api/http/site.ts'
+import { PROXY_FOLDER, type Site, type SitesMessage } from '../../src/api/http/site.ts'
 import type { ProxyReport } from '../../src/api/spec.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SystemClock } from '../../src/lib/time/clock.ts'
-import { goVersion, loadConfig, loadedId, probe } from '../../src/worker/caddy/caddy-admin.ts'
-import { TableFolder, tableMount } from '../../src/worker/proxy/table-folder.ts'
-import { TaskFiles } from '../../src/worker/docker/task-files.ts'
-import { START_CONFIG } from '../../src/worker/caddy/caddy-config.ts'
-import { TABLE_FOLDER } from '../../src/worker/caddy/caddy-lookup.ts'
+import { HAPROXY } from '../../src/worker/haproxy/haproxy.ts'
+import { PasswordSockets } from '../../src/worker/proxy/password-sockets.ts'
+import { prepareProxy, proxyAccess } from '../../src/worker/proxy/proxy-access.ts'
 import { ProxyKeeper } from '../../src/worker/proxy/proxy-keeper.ts'
+import { type ProxyProgram, TABLE_FOLDER } from '../../src/worker/proxy/proxy-program.ts'
 import { labelSites, type Services, type Surroundings, WEB_ROOT } from './label-sites.ts'
 import { RecordingTasks } from './recording-tasks.ts'
 
@@ -41,79 +39,60 @@ export interface Answer {
 
 export interface RealProxy {
   readonly tasks: RecordingTasks
-  /** Caddy 2.6, which a machine without the default version runs */
-  readonly isOld: boolean
-  /** the lines that Caddy has written so far */
+  /** the lines that the proxy has written so far */
   readonly log: () => readonly string[]
-  /** Replaces all routes, and waits until Caddy has them. @returns the problems of the labels */
+  /** Replaces all routes, and waits until the proxy has them. @returns the problems of the labels */
   readonly serve: (services: Services, surroundings?: Surroundings) => Promise<readonly string[]>
   readonly load: (sites: readonly Site[], more?: Partial<SitesMessage>) => Promise<void>
-  /** how many configurations Caddy has accepted */
+  /** how often HAProxy has reloaded */
   readonly reloads: () => number
+  /** Ends the worker's part, as when swarmd stops. */
+  readonly stopWorker: () => Promise<void>
   /** Forgets all that the worker's process knows. */
   readonly restartWorker: () => Promise<void>
   readonly pid: number
+  /** the processes that the first one has started: HAProxy's workers, and the shell of the program for passwords */
+  readonly children: () => readonly number[]
   readonly report: () => ProxyReport | undefined
 }
 
-export interface ProxyOptions {
-  /** false: as in a container that an older worker has created */
-  readonly hasTable?: boolean
-  /** changes the text of each configuration */
-  readonly edit?: (config: string) => string
-  /** variables for Caddy */
-  readonly env?: Readonly<Record<string, string>>
-}
-
 const TASK = 'proxy'
-
-export function isOldCaddy(program: string = findServer('caddy')): boolean {
-  return /^v?2\.6\./.test(execFileSync(program, ['version'], { encoding: 'utf8' }))
-}
+const FOLDERS = { own: '/run/proxy-task', sockets: PROXY_FOLDER, table: TABLE_FOLDER } as const
+const PROGRAMS = '/run/proxy-programs'
 
 /** Runs until the end of `t`. Only one can run at a time. */
-export async function realProxy(
-  t: Test,
-  program: string = findServer('caddy'),
-  { hasTable = true, edit = (config) => config, env }: ProxyOptions = {},
-): Promise<RealProxy> {
-  const files = new TaskFiles('/run')
-  const link = files.pathOf(TASK, 'proxy')
-  for (const path of [PROXY_FOLDER, TABLE_FOLDER, dirname(link)]) {
+export async function realProxy(t: Test, program: ProxyProgram = HAPROXY): Promise<RealProxy> {
+  const clock = new SystemClock()
+  // The image has a folder for the log there, and this machine's must stay as it is.
+  if (!existsSync(PROGRAMS)) execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', '/var/lib'])
+  for (const path of [...Object.values(FOLDERS), PROGRAMS, program.logFolder]) {
     rmSync(path, { recursive: true, force: true })
     mkdirSync(path, { recursive: true })
   }
-  symlinkSync(PROXY_FOLDER, link)
-  symlinkSync(TABLE_FOLDER, files.pathOf(TASK, 'table'))
-  if (hasTable) await tableMount(files, TASK, { rootUid: 0, rootGid: 0 })
-  const start = join(PROXY_FOLDER, PROXY_START_FILE)
-  writeFileSync(start, JSON.stringify(START_CONFIG))
-  const caddy = spawn(program, ['run', '--config', start], {
-    // The runner sets GOGC, which saves processor time.
-    env: { HOME: '/run', GOGC: process.env.GOGC, ...env },
+  const name = program === HAPROXY ? 'haproxy' : 'caddy'
+  symlinkSync(findServer(name), `${PROGRAMS}/${name}`)
+  await prepareProxy(program, FOLDERS, { rootUid: 0, rootGid: 0 }, clock)
+  const [command = '', ...args] = program.containerSpec({}).Command ?? []
+  const proxy = spawn(command, args, {
+    env: { HOME: '/run', PATH: `${PROGRAMS}:${process.env.PATH}` },
     stdio: ['ignore', 'pipe', 'pipe'],
+    detached: true,
   })
+  const pid = proxy.pid!
   let log = ''
-  for (const output of [caddy.stdout, caddy.stderr])
+  for (const output of [proxy.stdout, proxy.stderr])
     output.on('data', (chunk: Buffer) => {
       log += chunk.toString()
+      if (process.env.PROXY_LOG) process.stderr.write(chunk)
     })
 
-  const clock = new SystemClock()
-  let reloads = 0
   const startWorker = () => {
+    const passwords = new PasswordSockets()
+    const container = { folders: FOLDERS, sandbox: async () => `/proc/${pid}/ns/net`, clock, log: silentLog }
+    const connect = (): Promise<ProxyProgram> => passwords.open(TASK, PROXY_FOLDER).then(() => program)
     const keeper = new ProxyKeeper({
-      running: () => [TASK],
-      access: () => ({
-        folder: new TableFolder(files, TASK, clock),
-        loadedId: (signal) => loadedId(files, TASK, signal),
-        probe: (request, signal) => probe(files, TASK, request, signal),
-        goVersion: (signal) => goVersion(files, TASK, signal),
-        load: async (config, signal) => {
-          await loadConfig(files, TASK, edit(config), signal)
-          reloads++
-        },
-      }),
+      running: () => (proxy.exitCode === null ? [TASK] : []),
+      access: () => proxyAccess(container, connect),
       onReport: () => {},
       clock,
       log: silentLog,
@@ -122,17 +101,18 @@ export async function realProxy(
     const ended = keeper.run(stop.signal)
     const end = (): Promise<void> => {
       stop.abort()
+      passwords.close(TASK)
       return ended
     }
     return { keeper, signal: stop.signal, end }
   }
   let worker = startWorker()
-  const exited = once(caddy, 'exit')
+  const closed = once(proxy, 'close')
   const tasks = new RecordingTasks()
   t.teardown(async () => {
-    caddy.kill('SIGKILL')
+    process.kill(-pid, 'SIGKILL')
     tasks.close()
-    await Promise.all([worker.end(), exited])
+    await Promise.all([worker.end(), closed])
   })
 
   const load: RealProxy['load'] = async (set, more) => {
@@ -148,14 +128,16 @@ export async function realProxy(
       ...more,
     })
     await keeper.configured(TASK, signal)
+    if (proxy.exitCode !== null) throw new Error(`the proxy has ended: ${log}`)
     if (keeper.report?.Problem.startsWith('could not')) throw new Error(keeper.report.Problem)
   }
   await load([])
   return {
     tasks,
-    pid: caddy.pid ?? 0,
-    isOld: isOldCaddy(program),
-    reloads: () => reloads,
+    pid,
+    children: () => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number),
+    reloads: () => log.split('Reloading HAProxy').length - 1,
+    stopWorker: () => worker.end(),
     report: () => worker.keeper.report,
     restartWorker: async () => {
       await worker.end()

@@ -1,10 +1,13 @@
 // Tasks that record the requests of a proxy, and the name server in which the proxy finds them. Needs enterOwnNetwork.
 
 import { createSocket } from 'node:dgram'
-import { once } from 'node:events'
+import { EventEmitter, once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer as createTcpServer, type Socket } from 'node:net'
 import dnsPacket from 'dns-packet'
-import { BACKEND_SUFFIX } from '../../src/api/networks/backend-address.ts'
+import { BACKEND_SUFFIX, CHANGE_PREFIX, CHANGE_WAIT_MS } from '../../src/api/networks/backend-address.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
+import { serveTcp } from '../../src/overlay/dns/tcp-session.ts'
 
 export interface Received {
   /** such as `web.1` */
@@ -35,19 +38,39 @@ export const echo: Application = (request, response, received) => {
   request.on('end', () => response.setHeader('content-type', 'application/json').end(JSON.stringify(received)))
 }
 
+/** Tells of each change, as a node's name table does. */
+class Addresses extends Map<string, readonly string[]> {
+  readonly changes = new EventEmitter().setMaxListeners(0)
+  state = 1
+
+  override set(serviceId: string, addresses: readonly string[]): this {
+    this.state++
+    this.changes.emit('change')
+    return super.set(serviceId, addresses)
+  }
+}
+
 export class RecordingTasks {
   /** in the order of arrival */
   readonly received: Received[] = []
   /** the answers of the name server, by the id of a service */
-  readonly addresses = new Map<string, readonly string[]>()
-  /** the type of each question to the name server */
+  readonly addresses = new Addresses()
+  /** each question to the name server, such as `A web` */
   readonly questions: string[] = []
   readonly #tasks: RecordingTask[] = []
   readonly #names = createSocket('udp4')
+  readonly #connections = new Set<Socket>()
+  readonly #tcpNames = createTcpServer({ allowHalfOpen: true }, (socket) => {
+    this.#connections.add(socket.on('close', () => this.#connections.delete(socket)))
+    serveTcp({ socket, clock: new SystemClock(), answer: (message) => this.#answer(message) })
+  })
   #count = 0
 
   constructor() {
-    this.#names.on('message', (message, from) => this.#names.send(this.#answer(message), from.port, from.address))
+    this.#names.on('message', async (message, from) =>
+      this.#names.send(await this.#answer(message), from.port, from.address),
+    )
+    this.#tcpNames.listen(53, '127.0.0.1')
     this.#names.bind(53, '127.0.0.1')
   }
 
@@ -80,13 +103,24 @@ export class RecordingTasks {
   close(): void {
     for (const task of this.#tasks) task.crash()
     this.#names.close()
+    this.#tcpNames.close()
+    for (const socket of this.#connections) socket.destroy()
   }
 
-  #answer(message: Buffer): Buffer {
+  async #stateAfter(known: number): Promise<readonly string[]> {
+    const signal = AbortSignal.timeout(CHANGE_WAIT_MS)
+    if (known === this.addresses.state) await once(this.addresses.changes, 'change', { signal }).catch(() => {})
+    return [`0.0.${this.addresses.state >> 8}.${this.addresses.state & 255}`]
+  }
+
+  async #answer(message: Buffer): Promise<Buffer> {
     const { id = 0, questions = [] } = dnsPacket.decode(message)
     const { name = '', type } = questions[0] ?? {}
-    this.questions.push(String(type))
-    const addresses = this.addresses.get(name.replace(BACKEND_SUFFIX, '')) ?? []
+    const short = name.replace(BACKEND_SUFFIX, '')
+    this.questions.push(`${type} ${short}`)
+    const addresses = short.startsWith(CHANGE_PREFIX)
+      ? await this.#stateAfter(Number(short.slice(CHANGE_PREFIX.length)))
+      : (this.addresses.get(short) ?? [])
     return dnsPacket.encode({
       type: 'response',
       id,

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { DEFAULT_PROXY_SETTINGS } from '../../src/api/http/proxy-settings.ts'
-import type { SitesMessage } from '../../src/api/http/site.ts'
+import type { Site, SitesMessage } from '../../src/api/http/site.ts'
 import type { Task } from '../../src/api/objects.ts'
 import { silentLog } from '../../src/lib/log.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -35,13 +35,12 @@ async function start(sealedFiles: MemorySealedFiles, hasLeader: boolean) {
   await store.open()
   const node = { tasks: [PROXY], served: '' }
   const access = () => ({
-    folder: { secret: undefined, note: undefined, write: async () => {} },
-    load: async (config: string) => {
-      node.served = [...new Set(config.match(/\w\.test/g))].join()
+    apply: async (all: readonly Site[]) => {
+      node.served = all.flatMap(({ host }) => (host.endsWith('.test') ? host : [])).join()
+      return undefined
     },
-    loadedId: async () => '',
     probe: async ({ status }: Probe) => status,
-    goVersion: async () => '',
+    version: async () => ({}),
   })
   const stored = new StoredSites({
     store,

@@ -2,13 +2,10 @@
 
 import { PROXY_FOLDER } from '../../api/http/site.ts'
 import type { Step } from '../../api/routes/route.ts'
+import { PASSWORD_SOCKET, USERS_HEADER } from '../proxy/password-sockets.ts'
 import { UNPOOLED } from './caddy-forward.ts'
 import { literal, removeFromRequest, setInRequest } from './caddy-headers.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
-
-export const PASSWORD_SOCKET = 'passwords.sock'
-/** In a request to the worker, this header has the htpasswd lines, separated by commas. In the response, it has the user's name. */
-export const USERS_HEADER = 'Users'
 
 export function basicAuthRoutes(step: Extract<Step, { kind: 'basic-auth' }>): readonly CaddyRoute[] {
   const { users, weakUsers, realm, userHeader, removes } = step

@@ -5,6 +5,7 @@ import { withClosedAllowLists } from '../../api/http/blind-site.ts'
 import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, type ProxySettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
+import { answersChallenges } from '../proxy/route-rules.ts'
 import { ACCESS_LOG, ACCESS_LOGGER, LOG_FIELDS } from './caddy-access-log.ts'
 import { frontFields, frontRoutes, ifFrontHasHttps } from './caddy-front.ts'
 import { forwardedHeaders } from './caddy-headers.ts'
@@ -19,9 +20,8 @@ import {
   lookupRoutes,
   namedRoutes,
 } from './caddy-lookup.ts'
+import { PROBE_SERVER, PROBE_UNLOGGED } from './caddy-probe.ts'
 import { answer, type CaddyRoute, type Dialect } from './caddy-routes.ts'
-import { PROBE_SERVER, PROBE_UNLOGGED } from '../proxy/probe.ts'
-import { answersChallenges } from './site-rules.ts'
 
 const STATUS = '{http.error.status_code}'
 

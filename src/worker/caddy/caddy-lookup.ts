@@ -6,15 +6,13 @@
 
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
+import { TABLE_FOLDER } from '../proxy/proxy-program.ts'
 import { routeHandlers } from './caddy-handlers.ts'
 import { answer, type CaddyRoute, every } from './caddy-routes.ts'
 import { NO_DOT_SEGMENTS } from './caddy-steps.ts'
 import { type Chain, chainOf, VALUES_REGEX, withValues } from './chains.ts'
 import { USUAL_ROUTES } from './common-site.ts'
 import { ENTRY_FIELDS, LINK_LEVELS, NAME_MARK, onlyEntryStart, SLASH_MARK } from './table-files.ts'
-
-/** Path of the table in the proxy's container, where it is read-only. */
-export const TABLE_FOLDER = '/run/swarmctl-table'
 
 export interface Lookup {
   readonly chains: readonly Chain[]

@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { PROBE_ADDRESS } from '../proxy/probe.ts'
+import { PROBE_ADDRESS } from './caddy-probe.ts'
 
 export interface DelayOptions {
   /** path of the network namespace of the proxy's container */

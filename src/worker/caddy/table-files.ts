@@ -10,14 +10,13 @@
 // so a request sees all old routes of its host or all new ones.
 
 import assert from 'node:assert'
-import { X509Certificate } from 'node:crypto'
-import type { KeyPair, Site } from '../../api/http/site.ts'
-import { hostOf, orElse } from '../../api/routes/route-values.ts'
+import type { Site } from '../../api/http/site.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
-import { compareText } from '../../lib/text/compare-text.ts'
+import { answersChallenges } from '../proxy/route-rules.ts'
+import { hostKey } from '../proxy/table-folder.ts'
 import type { Dialect } from './caddy-routes.ts'
 import { type Chain, chainOf, hashOf } from './chains.ts'
-import { answersChallenges, PATH_ENDS, type Rule, siteRules } from './site-rules.ts'
+import { PATH_ENDS, type Rule, siteRules } from './site-rules.ts'
 
 export interface TableFiles {
   /** the content of each file, by path; an entry comes after the entries that it links to, so that they are written first */
@@ -103,10 +102,6 @@ export function onlyEntryStart(chain: Chain): string {
   return entryText({ end: '*', chain: chain.id })
 }
 
-function hostKey(host: string): string {
-  return host.replace(/^\*|^$/, '+')
-}
-
 function entryText(entry: Entry): string {
   return `${ENTRY_FIELDS.map((field) => entry[field] ?? '').join('|')}${entry.values ?? ''}`
 }
@@ -131,47 +126,4 @@ function commonestPrefix(rules: readonly Rule[], known: string): string {
   let length = 0
   while (length < first.length && first[length] === last[length]) length++
   return first.slice(0, length)
-}
-
-/**
- * Only this many names of a certificate are used, because the table holds a copy of the certificate for each name. Public CAs put at most
- * this many names into a certificate.
- */
-const MAX_NAMES = 250
-
-const sitesOfPairs = new WeakMap<KeyPair, readonly Site[]>()
-
-/**
- * A certificate must be served for all of its names, even those without a route. The table finds certificates by host, so each such name
- * becomes a site that has only the certificate. Returns a site without routes for each name in the sites' certificates that has no site
- * with a certificate yet. A name gets the same Site object as long as its certificate is unchanged.
- */
-export function otherNames(sites: readonly Site[]): readonly Site[] {
-  const secure = sites.filter(({ certificate }) => certificate).sort((a, b) => compareText(a.host, b.host))
-  const others = new Map<string, Site>()
-  for (const { certificate } of secure) for (const site of sitesOf(certificate!)) others.set(site.host, site)
-  for (const { host } of secure) others.delete(host)
-  return [...others.values()]
-}
-
-function sitesOf(certificate: KeyPair): readonly Site[] {
-  const sites =
-    sitesOfPairs.get(certificate) ??
-    dnsNamesOf(certificate).map((host): Site => ({ host, routes: [], certificate, passesChallenges: true }))
-  sitesOfPairs.set(certificate, sites)
-  return sites
-}
-
-/** The DNS names in a certificate. Each name becomes a file name, so only valid host names are kept. */
-function dnsNamesOf({ certPem }: KeyPair): readonly string[] {
-  const items = (new X509Certificate(certPem).subjectAltName ?? '').split(', ')
-  return items
-    .filter((item) => item.startsWith('DNS:'))
-    .slice(0, MAX_NAMES)
-    .flatMap((item) =>
-      orElse(
-        () => [hostOf(item.slice('DNS:'.length))],
-        () => [],
-      ),
-    )
 }

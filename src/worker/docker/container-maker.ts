@@ -7,7 +7,6 @@ import type { ContainerSpec } from '../../api/spec.ts'
 import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { hostAddresses } from '../../overlay/report/host-facts.ts'
 import { type ObservedContainer, type ResolvedTask, taskFailed } from '../executor.ts'
-import { proxyFolder } from '../caddy/caddy-admin.ts'
 import { type ContainerBodyOptions, containerBody, type SocketSource } from './container-body.ts'
 import type { ContainerHooks } from './container-hooks.ts'
 import type { ContainerRequests } from './container-requests.ts'
@@ -20,9 +19,9 @@ import { CREATE_MOUNTPOINT_API } from './engine-features.ts'
 import { hookPlan } from './hook-plan.ts'
 import { requireSameVolumes } from './image-volumes.ts'
 import type { NetworkFiles } from './network-files.ts'
+import type { ProxyAdmin } from './proxy-admin.ts'
 import { requirePlainVolumes } from './require-plain-volumes.ts'
 import { HOSTNAME_LENGTH } from './step-containers.ts'
-import { tableMount } from '../proxy/table-folder.ts'
 import { secretVariables, type TaskFiles } from './task-files.ts'
 import type { TaskLogOptions } from './task-log-options.ts'
 import { type ContainerNetworks, withSiblings } from './task-networks.ts'
@@ -34,6 +33,7 @@ export interface ContainerMakerOptions {
   readonly requests: Pick<ContainerRequests, 'create' | 'connect'>
   readonly tracker: Pick<ContainerTracker, 'created'>
   readonly files: TaskFiles
+  readonly proxies: Pick<ProxyAdmin, 'mounts'>
   readonly networkFiles: Pick<NetworkFiles, 'write' | 'name'>
   readonly hooks: Pick<ContainerHooks, 'hasBegunSteps' | 'keep'>
   readonly logOptions: Pick<TaskLogOptions, 'shouldTry' | 'ofJsonFile' | 'drop'>
@@ -136,12 +136,11 @@ export class ContainerMaker {
     isNew: boolean,
   ): Promise<{ options: ContainerBodyOptions; laterEndpoints: ContainerNetworks['endpoints'] }> {
     const { task } = resolved
-    const { files: taskFiles, networkFiles, socketOf } = this.#options
+    const { files: taskFiles, networkFiles, socketOf, proxies } = this.#options
     const info = await this.#infoNow()
     const security = engineSecurity(info)
     const files = [...(await taskFiles.write(resolved, spec, security))]
-    if (task.httpRole === 'proxy' && isNew)
-      files.push(await proxyFolder(taskFiles, task.id, security), await tableMount(taskFiles, task.id, security))
+    if (task.httpRole === 'proxy' && isNew) files.push(...(await proxies.mounts(task.id, spec.Image ?? '', security)))
     const dockerSocket = await socketOf(task, spec)
     const several = compareVersions(await this.#engine.apiVersion(), SEVERAL_NETWORKS_API) >= 0
     const all = networks ? (several ? networks.endpoints : withSiblings(networks)) : []

@@ -24,7 +24,6 @@ import {
 } from '../executor.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { TaskCopies } from '../written/task-copies.ts'
-import { proxyContainerSpec } from '../caddy/caddy-admin.ts'
 import { composeContainers } from './compose-containers.ts'
 import { bindsEngineSocket, type SocketSource, usesVolumePlugin } from './container-body.ts'
 import { ContainerHooks } from './container-hooks.ts'
@@ -150,6 +149,7 @@ export class DockerExecutor implements Executor {
       files,
       requests: this.#requests,
       tracker: this.#tracker,
+      proxies: this.#proxies,
       networkFiles: this.#networkFiles,
       hooks: this.#hooks,
       logOptions: this.#logOptions,
@@ -223,7 +223,9 @@ export class DockerExecutor implements Executor {
       ])
       onWait?.('image')
       // `make` does not get `signal`: an aborted request could still create the container, and the worker would not know of it.
-      return await this.#maker.make(withImage(resolved, image), { ...spec, Image: image }, leased)
+      const pinned = { ...spec, Image: image }
+      const whole = task.httpRole === 'proxy' ? await this.#proxies.containerSpec(pinned) : pinned
+      return await this.#maker.make(withImage(resolved, image), whole, leased)
     } catch (error) {
       this.#forget(task.id)
       if (errorCode(error) !== 'ENGINE_ERROR') throw error
@@ -249,13 +251,10 @@ export class DockerExecutor implements Executor {
 
   /** The task's container spec with its templates expanded. @throws {CodedError} TASK_FAILED if this engine cannot run it */
   async #checkedSpec(resolved: ResolvedTask): Promise<ContainerSpec> {
-    const {
-      spec: { ContainerSpec: asked },
-      httpRole,
-    } = resolved.task
+    const { ContainerSpec: asked } = resolved.task.spec
     if (!asked) throw taskFailed('this node runs containers only')
     if (!asked.Image) throw taskFailed('dockerexec: image required')
-    const spec = expandContainerSpec(resolved, httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
+    const spec = expandContainerSpec(resolved, asked)
     checkFeatures(spec, await this.#engine.apiVersion())
     const { id, realPaths } = resolved.task
     await requireRealPaths(realPaths)
@@ -317,12 +316,15 @@ export class DockerExecutor implements Executor {
   async prepareResume(resolved: ResolvedTask, { containerId }: ObservedContainer): Promise<void> {
     const { task } = resolved
     const spec = await this.#checkedSpec(resolved)
-    const isNew = hasLostFiles(await this.#requests.inspect(containerId), this.#files)
+    const inspected = await this.#requests.inspect(containerId)
+    const isNew = hasLostFiles(inspected, this.#files)
     const wanted = await this.networks.wantedBy(resolved)
     // The lease only covers the creation of the networks. After that, the sweep keeps them for as long as the container may restart.
     const networks =
       wanted && (await this.networks.leaseWanted(task.id, wanted).finally(() => this.networks.release(task.id)))
-    await this.#maker.rewriteFiles(resolved, spec, networks, { containerId, isNew })
+    // The image's name may stand for another one by now, and a proxy's files must fit the program in its container.
+    const Image = (task.httpRole === 'proxy' ? inspected.Image : spec.Image) ?? ''
+    await this.#maker.rewriteFiles(resolved, { ...spec, Image }, networks, { containerId, isNew })
   }
 
   async restart(container: ObservedContainer, signal?: AbortSignal): Promise<ObservedContainer> {

@@ -25,6 +25,8 @@ const TIMED_OUT = /^Health check exceeded timeout \(([^)]+)\)(?:: )?/
 /** The fields that are read from GET /containers/{id}/json. */
 export interface InspectedContainer {
   readonly Id: string
+  /** the id of its image */
+  readonly Image?: string
   /** in the engine's folder for the container, or for the one whose network it shares */
   readonly HostnamePath?: string
   /** the SELinux labels of its processes and of its files; empty without SELinux */

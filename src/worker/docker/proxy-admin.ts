@@ -1,17 +1,20 @@
-// Administers the containers of the HTTP proxy on this node: finds the access log, and opens the way to the routing table, to Caddy's admin
-// API (caddy-admin.ts) and to the socket that checks passwords.
+// Administers the containers of the HTTP proxy on this node: chooses the program by the image, provides its folders, finds the access
+// log, and opens the socket that checks passwords.
 
+import { PROXY_FOLDER } from '../../api/http/site.ts'
+import type { ContainerSpec } from '../../api/spec.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
+import { CADDY } from '../caddy/caddy.ts'
 import { type ObservedContainer, type ProxyAccess, taskFailed } from '../executor.ts'
-import { LOG_FOLDER } from '../caddy/caddy-access-log.ts'
-import { delayConnections } from '../caddy/delay-connections.ts'
+import { HAPROXY } from '../haproxy/haproxy.ts'
 import { PasswordSockets } from '../proxy/password-sockets.ts'
-import { goVersion, loadConfig, loadedId, probe, proxyFolderOf } from '../caddy/caddy-admin.ts'
-import { TASK_ID_LABEL } from './container-body.ts'
+import { prepareProxy, proxyAccess, proxyFolders } from '../proxy/proxy-access.ts'
+import { type ProxyProgram, TABLE_FOLDER } from '../proxy/proxy-program.ts'
+import { type FileMount, TASK_ID_LABEL } from './container-body.ts'
+import type { EngineSecurity } from './describe-engine.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { InspectedContainer } from './observed.ts'
-import { TableFolder } from '../proxy/table-folder.ts'
 import type { TaskFiles } from './task-files.ts'
 
 export interface ProxyAdminOptions {
@@ -29,27 +32,40 @@ export class ProxyAdmin {
     this.#options = options
   }
 
+  /** The spec of a proxy's container, whose image the engine has. `mounts` provides the mount at PROXY_FOLDER. */
+  async containerSpec(spec: ContainerSpec): Promise<ContainerSpec> {
+    const program = await this.#programOf(spec.Image ?? '')
+    const { logFolder } = program
+    const own = (spec.Mounts ?? []).filter(({ Target }) => Target !== PROXY_FOLDER && Target !== logFolder)
+    return program.containerSpec({ ...spec, Mounts: [...own, { Type: 'volume', Target: logFolder }] })
+  }
+
+  /** Writes the files with which the program of this image starts. */
+  async mounts(taskId: string, image: string, security: EngineSecurity): Promise<readonly FileMount[]> {
+    const folders = proxyFolders(await this.#options.files.folderOf(taskId))
+    await prepareProxy(await this.#programOf(image), folders, security, this.#options.clock)
+    return [
+      { source: folders.sockets, target: PROXY_FOLDER, isWritable: true },
+      { source: folders.table, target: TABLE_FOLDER },
+    ]
+  }
+
   async accessLogFolder({ containerId }: ObservedContainer): Promise<string | undefined> {
-    return (await this.#inspect(containerId)).Mounts?.find(({ Destination }) => Destination === LOG_FOLDER)?.Source
+    const { Image = '', Mounts } = await this.#inspect(containerId)
+    const { logFolder } = await this.#programOf(Image)
+    return Mounts?.find(({ Destination }) => Destination === logFolder)?.Source
   }
 
   access(taskId: string): ProxyAccess {
-    const { files, clock } = this.#options
-    return {
-      folder: new TableFolder(files, taskId, clock),
-      load: (config, signal) => this.#reload(taskId, config, signal),
-      probe: (request, signal) => probe(files, taskId, request, signal),
-      goVersion: (signal) => goVersion(files, taskId, signal),
-      loadedId: async (signal) => {
-        // The password socket closes with the swarmd process, while the proxy runs on. Each new process calls `loadedId` first, so it
-        // opens the socket here. If only the container's start opened it, no password could be checked after a restart of swarmd.
-        await this.#passwords.open(taskId, proxyFolderOf(files, taskId), async () => {
-          const { MountLabel: file, ProcessLabel: socket } = await this.#inspectRunning(taskId)
-          return { file, socket }
-        })
-        return loadedId(files, taskId, signal)
-      },
-    }
+    const { files, clock, log } = this.#options
+    const folders = proxyFolders(files.pathOf(taskId, ''))
+    const sandbox = async (): Promise<string> => (await this.#inspectRunning(taskId)).NetworkSettings.SandboxKey ?? ''
+    return proxyAccess({ folders, sandbox, clock, log }, async () => {
+      const { Image = '', MountLabel: file, ProcessLabel: socket } = await this.#inspectRunning(taskId)
+      // The password socket closes with the swarmd process, while the proxy runs on. So each process opens it, not the container's start.
+      await this.#passwords.open(taskId, folders.sockets, async () => ({ file, socket }))
+      return this.#programOf(Image)
+    })
   }
 
   /** Call this when a task's container was removed. */
@@ -57,17 +73,17 @@ export class ProxyAdmin {
     this.#passwords.close(taskId)
   }
 
+  /** An image's name may say anything. Any image could be named while the proxy was Caddy, so one that says nothing is a Caddy. */
+  async #programOf(image: string): Promise<ProxyProgram> {
+    const { Config } = await this.#options.engine.docker().getImage(image).inspect()
+    return /haproxy/i.test([Config?.Entrypoint, Config?.Cmd, Config?.Env].join()) ? HAPROXY : CADDY
+  }
+
   async #inspectRunning(taskId: string): Promise<InspectedContainer> {
     const query = { filters: { label: [`${TASK_ID_LABEL}=${taskId}`] } }
     const [container] = await this.#options.engine.docker().listContainers(query)
     if (!container) throw taskFailed('the container has ended')
     return this.#inspect(container.Id)
-  }
-
-  async #reload(taskId: string, config: string, signal: AbortSignal): Promise<void> {
-    const { files, clock, log } = this.#options
-    const { SandboxKey: sandbox = '' } = (await this.#inspectRunning(taskId)).NetworkSettings
-    return delayConnections({ clock, log, sandbox, signal }, () => loadConfig(files, taskId, config, signal))
   }
 
   #inspect(containerId: string): Promise<InspectedContainer> {

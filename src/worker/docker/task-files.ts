@@ -83,13 +83,18 @@ export class TaskFiles {
    * @returns the file's path
    */
   async put(taskId: string, name: string, content: string): Promise<string> {
-    await this.#mounted()
-    const directory = join(this.#root, taskId)
-    await mkdir(directory, { recursive: true, mode: 0o700 })
-    const path = join(directory, name)
+    const path = join(await this.folderOf(taskId), name)
     await writeFile(path, content)
     await chmod(path, 0o644)
     return path
+  }
+
+  /** Creates the task's folder, unless it exists. */
+  async folderOf(taskId: string): Promise<string> {
+    await this.#mounted()
+    const directory = join(this.#root, taskId)
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+    return directory
   }
 
   /** Stores a value in a file of the task, so that it survives a restart of swarmd. A crash leaves the old value or the new one. */

@@ -4,7 +4,7 @@
 import { type AccessQuery, matchesQuery } from '../../api/http/access-log.ts'
 import { type AnswerQuery, type Answers, addressKey, EARLIER, NO_ANSWERS, sumOf } from '../../api/http/answer-counts.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { accessEntry, parseLogLine } from '../caddy/caddy-access-log.ts'
+import { accessEntry, parseLogLine } from './access-log.ts'
 import { RollingLog } from './rolling-log.ts'
 
 export interface AccessLogSource {

@@ -1,5 +1,5 @@
-// Checks passwords for this node's proxies against the kinds of hash that Caddy does not support. Caddy sends the hashes with each request,
-// so the worker stores no secrets and can reveal none.
+// Checks passwords for this node's proxies against the kinds of hash that they do not support. A proxy sends the hashes with each
+// request, so the worker stores no secrets and can reveal none.
 
 import { once } from 'node:events'
 import { chmod, open, rename, rm } from 'node:fs/promises'
@@ -7,7 +7,10 @@ import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { dirname, join } from 'node:path'
 import { matchesWeakHash } from '../../lib/crypto/weak-password.ts'
 import { type SelinuxLabels, withSelinuxLabels } from '../../lib/process/selinux-labels.ts'
-import { PASSWORD_SOCKET, USERS_HEADER } from '../caddy/caddy-basic-auth.ts'
+
+export const PASSWORD_SOCKET = 'passwords.sock'
+/** In a request to the worker, this header has the htpasswd lines, separated by commas. In the response, it has the user's name. */
+export const USERS_HEADER = 'Users'
 
 /** Longer passwords are refused, because hashing time grows with their length. htpasswd has the same limit. */
 const MAX_PASSWORD = 255
@@ -25,7 +28,7 @@ export class PasswordSockets {
     const labels = (await labelsOfProxy?.()) ?? {}
     const server = createServer({ maxHeaderSize: MAX_HEADER }, (request, response) => {
       const user = userOf(request)
-      // Send no body, not even an empty chunked one: Caddy would hold one of its few connections until the client's request ends.
+      // Send no body, not even an empty chunked one: the proxy would hold one of its few connections until the client's request ends.
       response.writeHead(user ? 204 : 401, user ? { [USERS_HEADER]: user } : { 'Content-Length': 0 }).end()
     }).unref()
     // The container can write to the folder, so the socket is created and given its mode in the parent folder, and only then moved in. It

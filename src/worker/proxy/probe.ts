@@ -1,9 +1,7 @@
-// The routes and requests with which the worker tries a new proxy. An unknown version of Caddy may accept the configuration and still miss
-// routes, so there is a request for each way of looking one up. None needs a task, so a broken service does not make a good proxy fail.
+// The routes and requests with which the worker tries a new proxy. An unknown image may accept the configuration and still miss routes, so
+// there is a request for each way of looking one up. None needs a task, so a broken service does not make a good proxy fail.
 
-import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
-import type { CaddyRoute } from '../caddy/caddy-routes.ts'
-import { LINK_LEVELS, NAME_LENGTH } from '../caddy/table-files.ts'
+import type { Site, SiteRoute } from '../../api/http/site.ts'
 
 export interface Probe {
   /** what the request asks for, as text for users */
@@ -15,26 +13,23 @@ export interface Probe {
 }
 
 export const PROBE_SOCKET = 'probe.sock'
-/** An address that no client uses, so that a reload need not block it (delay-connections.ts). */
-export const PROBE_ADDRESS = '127.0.0.2'
 
 const DOMAIN = 'probe.swarmctl.invalid'
 const WILD = `wild.${DOMAIN}`
 const PATHS = `paths.${DOMAIN}`
-/** One path for each size of a linked entry. Each is too long for the size before. */
-const LINKED_PATHS = [0, ...LINK_LEVELS.slice(0, -1)].map((levels) => '/x'.padEnd(levels * NAME_LENGTH, 'x'))
+const TRIED_PATHS: readonly string[] = [0, 254, 508].map((length) => '/x'.padEnd(length, 'x'))
 
 const SITES: readonly Site[] = [
   siteOf(DOMAIN, ['']),
   siteOf(`*.${WILD}`, ['']),
-  siteOf(PATHS, LINKED_PATHS.toReversed()),
+  siteOf(PATHS, TRIED_PATHS.toReversed()),
 ]
 
 const ROUTED: readonly Probe[] = [
   { subject: 'a plain host', host: DOMAIN, path: '/' },
   { subject: 'a wildcard host', host: `a.${WILD}`, path: '/' },
   { subject: 'a host with capitals and a final dot', host: `B.${WILD.toUpperCase()}.`, path: '/' },
-  ...LINKED_PATHS.map((path) => ({ subject: 'a route with a path', host: PATHS, path: `${path}/below` })),
+  ...TRIED_PATHS.map((path) => ({ subject: 'a route with a path', host: PATHS, path: `${path}/below` })),
 ].map((probe) => ({ ...probe, status: 308 }))
 
 /** These pass all lookups, of which the last is that for every host. */
@@ -53,36 +48,6 @@ export function probesFor(sites: readonly Site[]): readonly Probe[] {
   return sites.some(({ host }) => host === '') ? ROUTED : [...ROUTED, ...UNROUTED]
 }
 
-/** Passes the worker's request to port 80, since the worker is outside the container's network. */
-export const PROBE_SERVER: object = {
-  listen: [`unix/${PROXY_FOLDER}/${PROBE_SOCKET}`],
-  protocols: ['h1'],
-  automatic_https: { disable: true },
-  routes: [
-    {
-      handle: [
-        {
-          handler: 'reverse_proxy',
-          upstreams: [{ dial: `${PROBE_ADDRESS}:80` }],
-          transport: { protocol: 'http', keep_alive: { enabled: false } },
-        },
-      ],
-    },
-  ],
-}
-
-/** Keeps the worker's request out of the access log and the metrics. */
-export const PROBE_UNLOGGED: CaddyRoute = {
-  match: [
-    {
-      vars: { '{http.request.remote.host}': ['127.0.0.1'] },
-      host: [...new Set(probesFor([]).map(({ host }) => host))],
-    },
-  ],
-  handle: [{ handler: 'vars', log_skip: true }],
-}
-
-/** The routes redirect, because that is one of the kinds that every proxy has loaded anyway (common-site.ts). */
 function siteOf(host: string, paths: readonly string[]): Site {
   const routes = paths.map(
     (path): SiteRoute => ({

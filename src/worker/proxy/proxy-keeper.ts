@@ -1,7 +1,7 @@
 // Keeps the configuration of this node's proxies equal to the sites that the leader has sent. A node runs two proxies during an update of
 // the proxy's service. Without the leader or the worker, a proxy keeps its last configuration.
 
-import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy } from '../../api/http/proxy-settings.ts'
+import { DEFAULT_PROXY_SETTINGS } from '../../api/http/proxy-settings.ts'
 import type { Site, SitesMessage } from '../../api/http/site.ts'
 import type { ProxyReport } from '../../api/spec.ts'
 import { poll } from '../../lib/async/poll.ts'
@@ -10,8 +10,8 @@ import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
-import { probesFor } from './probe.ts'
-import { type Frame, ProxyLoader } from '../caddy/proxy-loader.ts'
+import { probesFor, withProbeSites } from './probe.ts'
+import type { Frame, ProxyVersion } from './proxy-program.ts'
 import type { StoredSites } from './stored-sites.ts'
 
 export interface ProxyKeeperOptions {
@@ -28,14 +28,13 @@ export interface ProxyKeeperOptions {
 
 interface ProxyState {
   readonly access: ProxyAccess | undefined
-  readonly loader: ProxyLoader | undefined
-  /** the last value of `#revision` whose configuration Caddy has accepted or refused */
+  /** the last value of `#revision` whose sites the proxy has accepted or refused */
   revision: number
-  /** the thumbprint of the ACME account's key in Caddy's configuration; undefined until Caddy has accepted a configuration */
+  /** the thumbprint of the ACME account's key that the proxy has; undefined until it has accepted any sites */
   thumbprint: string | undefined
   problem: string
-  /** the version of Go that Caddy was built with; undefined until it is known */
-  goVersion?: string | undefined
+  /** undefined until it is known */
+  version?: ProxyVersion | undefined
 }
 
 const START_POLL_MS = 25
@@ -70,10 +69,6 @@ export class ProxyKeeper {
   /** The current sites. Returns the same array until they change, so callers can compare by identity. */
   get sites(): readonly Site[] {
     return this.#whole
-  }
-
-  lacksTable(taskId: string): boolean {
-    return this.#proxies.get(taskId)?.loader?.lacksTable ?? false
   }
 
   accept({ complete, more, set, removed, thumbprint, settings }: SitesMessage): void {
@@ -151,16 +146,10 @@ export class ProxyKeeper {
     const [revision, frame, sites] = [this.#revision, this.#frame, this.#whole]
     if (!this.#isWhole || state.revision === revision) return
     try {
-      await state.loader?.apply(sites, frame, signal)
-      // The version is only for a hint, so a Caddy that does not tell it still serves.
-      state.goVersion ??= await state.access?.goVersion(signal).catch(() => undefined)
-      const lacking =
-        state.loader?.dialect === '2.6' &&
-        sites.find(({ routes }) => routes.some(({ backend }) => backend.proxyProtocol))
-      state.problem = lacking ? `${lacking.host} answers 503: the PROXY protocol needs Caddy 2.7 or later` : ''
-      if (state.loader?.dialect === '2.6' && hasUpstreamProxy(frame.settings))
-        state.problem ||=
-          'trusted proxies and the PROXY protocol need Caddy 2.8 or later; routes with "allow" answer 503'
+      const refused = await state.access?.apply(withProbeSites(sites), frame, signal)
+      // The version is only for a hint, so a proxy that does not tell it still serves.
+      state.version ??= await state.access?.version(signal).catch(() => undefined)
+      state.problem = refused ?? ''
       state.thumbprint = frame.thumbprint
       state.revision = revision
     } catch (error) {
@@ -170,20 +159,13 @@ export class ProxyKeeper {
   }
 
   #newState(taskId: string): ProxyState {
-    const access = this.#options.access(taskId)
-    return { access, loader: access && new ProxyLoader(access), revision: 0, thumbprint: undefined, problem: '' }
+    return { access: this.#options.access(taskId), revision: 0, thumbprint: undefined, problem: '' }
   }
 
   #publish(): void {
     const states = [...this.#proxies.values()].filter(({ revision }) => revision > 0)
     const worst = states.find(({ problem }) => problem !== '') ?? states[0]
-    const HasAllSteps = states.every(({ loader }) => loader?.dialect !== '2.6')
-    const report = worst && {
-      Thumbprint: worst.thumbprint ?? '',
-      Problem: worst.problem,
-      HasAllSteps,
-      ...(worst.goVersion && { GoVersion: worst.goVersion }),
-    }
+    const report = worst && { Thumbprint: worst.thumbprint ?? '', Problem: worst.problem, ...worst.version }
     if (JSON.stringify(report) === JSON.stringify(this.#report)) return
     if (report?.Problem) this.#options.log.warn({ reason: report.Problem }, 'the HTTP proxy does not serve all routes')
     this.#report = report

@@ -1,5 +1,5 @@
-// Counts the requests of this node's proxies from their access logs, for metrics and `swarmctl status`. Caddy's own metrics cannot be used,
-// because they do not distinguish routes.
+// Counts the requests of this node's proxies from their access logs, for metrics and `swarmctl status`. The proxy's own metrics cannot be
+// used, because they do not distinguish routes.
 
 import type { Site } from '../../api/http/site.ts'
 import type { NodeDescription } from '../../api/spec.ts'
@@ -7,7 +7,7 @@ import { Histogram } from '../../lib/collections/histogram.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { type LoggedRequest, parseLogLine, statusOf } from '../caddy/caddy-access-log.ts'
+import { type LoggedRequest, parseLogLine, statusOf } from './access-log.ts'
 import { FailingRoutes, ROUTE_POLL_MS, type Silence, silenceAfter } from './failing-routes.ts'
 import { RollingLog } from './rolling-log.ts'
 

@@ -1,5 +1,5 @@
-// Reads the lines of a log that Caddy writes and rotates: it renames the full access.log to access-TIME.log, and deletes the oldest. The
-// container can write to the folder, so only regular files are read.
+// Reads the lines of a log that a proxy writes and rotates. The names of its files sort from the oldest to the newest. The container can
+// write to the folder, so only regular files are read.
 
 import { constants } from 'node:fs'
 import { type FileHandle, lstat, open, readdir } from 'node:fs/promises'
@@ -46,7 +46,7 @@ export class RollingLog {
     if (old && !(await this.#enter(old, old.sizeBytes))) await this.skipUntil(wallMs)
   }
 
-  /** Yields the lines that were written since the last call. If Caddy has deleted a rotated file meanwhile, its lines are missed. */
+  /** Yields the lines that were written since the last call. If the proxy has deleted a rotated file meanwhile, its lines are missed. */
   async *read(signal: AbortSignal): AsyncIterable<readonly string[]> {
     const last = (await this.#files()).at(-1)
     while (last && !signal.aborted) {
@@ -91,7 +91,7 @@ export class RollingLog {
     return true
   }
 
-  /** Lists the log files, oldest first. Starts again if Caddy rotates the log during the listing, because the list would lack a file. */
+  /** Lists the log files, oldest first. Starts again if the proxy rotates the log during the listing, because the list would lack a file. */
   async #files(): Promise<readonly LogFile[]> {
     const names = async (): Promise<readonly string[]> =>
       ((await readdir(this.#folder).catch(unlessMissing)) ?? []).filter((name) => /^access.*\.log$/.test(name)).sort()

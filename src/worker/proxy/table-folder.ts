@@ -1,4 +1,4 @@
-// The worker's files for one proxy: the routing table, mounted read-only in the container, and state for a restarted worker.
+// Writes the files of a proxy's table, which is mounted read-only in its container.
 
 import {
   chmodSync,
@@ -11,63 +11,31 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { chown, mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { inSlices, type Steps } from '../../lib/async/slices.ts'
-import { SystemRandom } from '../../lib/random.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { TABLE_FOLDER } from '../caddy/caddy-lookup.ts'
-import type { FileMount } from '../docker/container-body.ts'
-import type { EngineSecurity } from '../docker/describe-engine.ts'
-import type { TaskFiles } from '../docker/task-files.ts'
 
-const TABLE = 'table'
-const SECRET = 'table-secret'
-const NOTE = 'loaded'
 const SCRATCH = 'scratch'
-/** How long unused files in the table's `links/` folder are kept. A request in progress may just have read an entry that refers to one. */
-const LINGER_MS = 60_000
 
-export async function tableMount(
-  files: TaskFiles,
-  taskId: string,
-  { rootUid, rootGid }: Pick<EngineSecurity, 'rootUid' | 'rootGid'>,
-): Promise<FileMount> {
-  await files.put(taskId, SECRET, new SystemRandom().id())
-  const source = files.pathOf(taskId, TABLE)
-  await mkdir(source, { recursive: true, mode: 0o700 })
-  await chown(source, rootUid, rootGid)
-  return { source, target: TABLE_FOLDER }
+/** The name of a host's file or folder: `+.example.com` for a wildcard, `+` for every host. */
+export function hostKey(host: string): string {
+  return host.replace(/^\*|^$/, '+')
 }
 
 /** Reads and writes one proxy's files synchronously, which is harmless on tmpfs. No method recreates a removed task's folder. */
 export class TableFolder {
   readonly #folder: string
   readonly #clock: Clock
+  readonly #lingerMs: (path: string) => number
   /** the content of each file of the table, by path; undefined if the files must be read again */
   #present: Map<string, string> | undefined
   #unusedSinceMs = new Map<string, number>()
 
-  constructor(files: TaskFiles, taskId: string, clock: Clock) {
-    this.#folder = files.pathOf(taskId, '')
+  /** @param lingerMs how long a file that is no longer wanted is kept */
+  constructor(folder: string, clock: Clock, lingerMs: (path: string) => number = () => 0) {
+    this.#folder = folder
     this.#clock = clock
-  }
-
-  /** The secret in the URL at which Caddy gets its certificates. undefined if an older worker created the container without a table. */
-  get secret(): string | undefined {
-    return this.#read(SECRET)
-  }
-
-  /**
-   * What the worker has last loaded into Caddy (see proxy-loader.ts). It is kept in a file, so that it survives a restart of the worker.
-   */
-  get note(): string | undefined {
-    return this.#read(NOTE)
-  }
-
-  set note(text: string | undefined) {
-    if (text === undefined) rmSync(join(this.#folder, NOTE), { force: true })
-    else put(this.#folder, NOTE, text)
+    this.#lingerMs = lingerMs
   }
 
   /** Makes the table's files equal to `wanted`. Writes them in the given order, and only then removes the files that are not wanted. */
@@ -83,7 +51,7 @@ export class TableFolder {
     for (const [path, content] of wanted) {
       if (present.get(path) === content) continue
       this.#makeFolder(dirname(path))
-      put(this.#inTable(''), path, content)
+      put(this.#folder, path, content)
       present.set(path, content)
       yield
     }
@@ -92,7 +60,7 @@ export class TableFolder {
     for (const path of present.keys()) {
       if (wanted.has(path)) continue
       const sinceMs = this.#unusedSinceMs.get(path) ?? nowMs
-      if (path.startsWith('links/') && nowMs < sinceMs + LINGER_MS) unusedSinceMs.set(path, sinceMs)
+      if (nowMs < sinceMs + this.#lingerMs(path)) unusedSinceMs.set(path, sinceMs)
       else {
         this.#remove(path)
         present.delete(path)
@@ -128,13 +96,8 @@ export class TableFolder {
     }
   }
 
-  #read(name: string): string | undefined {
-    const path = join(this.#folder, name)
-    return existsSync(path) ? readFileSync(path, 'utf8') : undefined
-  }
-
   #inTable(path: string): string {
-    return join(this.#folder, TABLE, path)
+    return join(this.#folder, path)
   }
 }
 
@@ -143,9 +106,15 @@ export class TableFolder {
  * was created. It is world-readable, since the container's root may be another user on the host. The mode of the task's folder keeps other
  * users out.
  */
-function put(folder: string, path: string, content: string): void {
+export function put(folder: string, path: string, content: string): void {
   const scratch = join(folder, SCRATCH)
   writeFileSync(scratch, content)
   chmodSync(scratch, 0o644)
   renameSync(scratch, join(folder, path))
+}
+
+/** What `put` has written; undefined if there is no such file. */
+export function textIn(folder: string, name: string): string | undefined {
+  const path = join(folder, name)
+  return existsSync(path) ? readFileSync(path, 'utf8') : undefined
 }

@@ -16,7 +16,6 @@ import { engineAnswer } from '../docker/container-logs.ts'
 import type { Executor } from '../executor.ts'
 import { keptLogStream, type LogStreamOptions, taskLogStream } from '../logs/log-streams.ts'
 import { accessLogStream, answerCountStream } from '../proxy/access-log-stream.ts'
-import type { ProxyKeeper } from '../proxy/proxy-keeper.ts'
 import { dialManager, type ManagerRoute } from '../session/dial-manager.ts'
 import type { TaskManager } from '../tasks/task-manager.ts'
 import type { UsageMonitor } from '../usage/usage-monitor.ts'
@@ -94,7 +93,6 @@ export interface StreamSourceOptions extends LogStreamOptions {
   readonly executor: Pick<Executor, 'logs' | 'accessLogFolder'>
   readonly dataPlane: Pick<DataPlane, 'probe'> | undefined
   readonly tasks: Pick<TaskManager, 'container' | 'isUnseen' | 'waitForContainer'>
-  readonly proxies: Pick<ProxyKeeper, 'lacksTable'> | undefined
   readonly usage?: Pick<UsageMonitor, 'report'> | undefined
   readonly clock: Clock
 }
@@ -105,7 +103,7 @@ export async function* streamSource(
   request: StreamRequest,
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
-  const { executor, dataPlane, tasks, proxies, logs, search, clock } = options
+  const { executor, dataPlane, tasks, logs, search, clock } = options
   switch (request.kind) {
     case 'task-logs': {
       const container = await containerOf(tasks, request, signal)
@@ -125,11 +123,6 @@ export async function* streamSource(
       const findFolder = async () => container && (await executor.accessLogFolder?.(container))
       const folder = await (query.follow ? findFolder() : engineAnswer(clock, signal, findFolder))
       const isRunning = (): boolean => ['created', 'running'].includes(tasks.container(taskId)?.state ?? '')
-      if (folder && proxies?.lacksTable(taskId))
-        throw new CodedError(
-          'NO_ACCESS_LOG',
-          'its proxy runs a Caddy before 2.9, which writes no access log: see the cluster label io.swarmctl.http.image',
-        )
       if (folder) yield* accessLogStream({ folder, isRunning, clock }, query, signal)
       else if (isRunning())
         throw new CodedError(

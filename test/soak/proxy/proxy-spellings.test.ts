@@ -1,4 +1,4 @@
-// No spelling of a path or query gets weaker guards from the real Caddy than from Traefik.
+// No spelling of a path or query gets weaker guards from the real HAProxy than from Traefik.
 
 import t from 'tap'
 import type { Labels } from '../../../src/api/spec.ts'
@@ -8,8 +8,7 @@ import { ask, realProxy } from '../../support/real-proxy.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
-const { tasks, serve, isOld } = await realProxy(t)
-const current = { skip: isOld && 'Caddy 2.6 gets no conditions' }
+const { tasks, serve } = await realProxy(t)
 await tasks.start('web')
 
 /** Routers by their rule, highest priority first. `login` answers 401, `office` 403, and the empty name lets all in. */
@@ -32,7 +31,7 @@ async function statuses(expected: Readonly<Record<string, number>>): Promise<Rec
   return found
 }
 
-t.test('an untidy parameter does not hide another one from a guard', current, async (t) => {
+t.test('an untidy parameter does not hide another one from a guard', async (t) => {
   const web = routers(
     ['Host(`q.test`) && (Query(`admin`, `1`) || Query(`debug`))', 'login'],
     ['Host(`not.test`) && !Query(`admin`, `1`)', ''],
@@ -86,7 +85,7 @@ t.test('another spelling widens no exception, and leads around no guard', async 
   t.same(await statuses(expected), expected)
 })
 
-t.test('another spelling does not widen a negated path', current, async (t) => {
+t.test('another spelling does not widen a negated path', async (t) => {
   const web = routers(
     ['Host(`a.test`) && !PathPrefix(`/public`)', 'login'],
     ['Host(`b.test`) && !PathPrefix(`/admin`)', ''],

@@ -11,6 +11,7 @@ import { connect as connectSecure } from 'node:tls'
 import t from 'tap'
 import { silentLog } from '../../../src/lib/log.ts'
 import { SystemClock } from '../../../src/lib/time/clock.ts'
+import { CADDY } from '../../../src/worker/caddy/caddy.ts'
 import { delayConnections } from '../../../src/worker/caddy/delay-connections.ts'
 import { WEB_ROOT } from '../../support/label-sites.ts'
 import { enterOwnNetwork } from '../../support/own-network.ts'
@@ -27,7 +28,7 @@ sh(`ip netns add client; ip link add name proxy type veth peer name client netns
   ip netns exec client sh -c 'echo 4096 65536 65536 >/proc/sys/net/ipv4/tcp_rmem'
   echo 4096 ${4 * SIZE} ${4 * SIZE} >/proc/sys/net/ipv4/tcp_wmem`)
 
-const { tasks, serve, pid, isOld } = await realProxy(t)
+const { tasks, serve, pid } = await realProxy(t, CADDY)
 const options = {
   sandbox: `/proc/${pid}/ns/net`,
   clock: new SystemClock(),
@@ -40,30 +41,26 @@ const reload = (allow: string): Promise<void> =>
     await serve({ one, two: { 'io.swarmctl.http': 'http://b.test', 'io.swarmctl.http.allow': allow } })
   })
 
-t.test(
-  'a slow HTTP/2 download gets its end after Caddy has closed the connection',
-  { skip: isOld && 'Caddy 2.6 leaves h2c connections open' },
-  async (t) => {
-    await tasks.start('one', (_request, response) => response.end(Buffer.alloc(SIZE)))
-    await reload('192.0.2.7')
-    const relay = `process.stdin.pipe(net.connect(80, '192.0.2.1')).on('error', () => process.exit()).pipe(process.stdout)`
-    const client = spawn('ip', ['netns', 'exec', 'client', process.execPath, '-e', relay])
-    const readable = new PassThrough()
-    const session = connect('http://a.test', {
-      settings: { initialWindowSize: 2 * SIZE },
-      createConnection: () => Duplex.from({ readable, writable: client.stdin }),
-    })
-    t.teardown(() => void client.kill())
-    session.on('connect', () => session.setLocalWindowSize(2 * SIZE)).on('error', () => {})
-    const body = buffer(session.request())
-    while (tasks.received.length === 0) await sleep(20)
-    await reload('192.0.2.8')
-    while (sh('ss -Htn state fin-wait-1 sport = :80') === '') await sleep(100)
-    client.stdout.pipe(readable)
-    session.ping(() => {})
-    t.equal((await body).length, SIZE)
-  },
-)
+t.test('a slow HTTP/2 download gets its end after Caddy has closed the connection', async (t) => {
+  await tasks.start('one', (_request, response) => response.end(Buffer.alloc(SIZE)))
+  await reload('192.0.2.7')
+  const relay = `process.stdin.pipe(net.connect(80, '192.0.2.1')).on('error', () => process.exit()).pipe(process.stdout)`
+  const client = spawn('ip', ['netns', 'exec', 'client', process.execPath, '-e', relay])
+  const readable = new PassThrough()
+  const session = connect('http://a.test', {
+    settings: { initialWindowSize: 2 * SIZE },
+    createConnection: () => Duplex.from({ readable, writable: client.stdin }),
+  })
+  t.teardown(() => void client.kill())
+  session.on('connect', () => session.setLocalWindowSize(2 * SIZE)).on('error', () => {})
+  const body = buffer(session.request())
+  while (tasks.received.length === 0) await sleep(20)
+  await reload('192.0.2.8')
+  while (sh('ss -Htn state fin-wait-1 sport = :80') === '') await sleep(100)
+  client.stdout.pipe(readable)
+  session.ping(() => {})
+  t.equal((await body).length, SIZE)
+})
 
 t.test('a client that connects late in a slow reload finishes its handshake with the new configuration', async (t) => {
   const secure = { 'io.swarmctl.http': 'secure.test' }

@@ -1,0 +1,41 @@
+// Rewrites the regular expressions of labels, which are in Go's syntax (api/routes/go-regex.ts), for HAProxy's PCRE2.
+
+export type Pcre = {
+  /** finds the first match: group 1 is the text before it, and group 2 the match */
+  readonly first: string
+  /** By the number of each group that a replacement uses: the same, with that group as group 3. HAProxy drops all groups after an unset one. */
+  readonly groups?: Readonly<Record<string, string>>
+}
+
+/** PCRE2 backtracks, so a request could keep it busy for years. This many steps take a few milliseconds. */
+const MAX_STEPS = 1_000_000
+const TOKEN = /\\.|\[\^?(?:\\.|[^\]])+\]|\(\?P<\w+>|\(\??|./gs
+
+/**
+ * The result also matches if `regex` does not, but then without groups. HAProxy reports too many steps as no match, and a guard must be
+ * able to tell the two apart.
+ * @param groups the numbers of the groups that are needed
+ * @param isAtStart false: for the rest of a text after a match, where `^` must not match again
+ */
+export function pcreOf(regex: string, groups: readonly number[] = [], isAtStart = true): Pcre {
+  const capturing = (wanted: number): string => {
+    let count = 0
+    const body = regex.replace(TOKEN, (token) => {
+      if (token === '(' || token.startsWith('(?P<')) return ++count === wanted ? '(' : '(?:'
+      if (token === '^' || token === '\\A') return isAtStart ? token : '(?!)'
+      // In PCRE2, `$` also matches before a final line feed.
+      if (token === '$') return '\\z'
+      return token.startsWith('[') ? classOf(token) : token
+    })
+    return `(*LIMIT_MATCH=${MAX_STEPS})^(?:((?s:.*?))(${body})|)`
+  }
+  const each = Object.fromEntries(groups.map((group) => [group, capturing(group)]))
+  return { first: capturing(0), ...(groups.length > 0 && { groups: each }) }
+}
+
+/** PCRE2 refuses `[\w-.]` as a range, and takes `[.a.]` for one of POSIX's classes. */
+function classOf(token: string): string {
+  return token
+    .replace(/^\[([.:=])/, '[\\$1')
+    .replace(/(\\[dDsSwW])-|\\./g, (sign, set?: string) => (set ? `${set}\\-` : sign))
+}

@@ -1,0 +1,170 @@
+-- Chooses the task for a request, and tells the configuration how to reach it. A second attempt passes through the relay (config.ts).
+
+local addresses = require('addresses')
+local answers = require('answers')
+local now_ms = require('clock')
+local routes = require('routes')
+local tasks = require('tasks')
+
+local forward = {}
+
+-- A request fails if the task closes an idle connection just as the proxy reuses it. By default, Starman waits 1 s, gunicorn 2 s, and
+-- Node.js, Apache and uvicorn 5 s. HAProxy has no such time, so each period has its own pool.
+local POOL_US = 750000
+local SAFE = { GET = true, HEAD = true, OPTIONS = true, TRACE = true }
+local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address' }
+
+local function cookie_of(request, backend)
+  return backend.cookie and request.txn.f:req_cook(backend.cookie)
+end
+
+-- The value of a sticky cookie is the same on every node, and does not reveal the address.
+local function mark_of(request, backend, address)
+  backend.marks = backend.marks or {}
+  if not backend.marks[address] then
+    local c = request.txn.c
+    local digest = c:hmac(addresses.with_port(address, backend.port), 'sha256', c:base64(backend.serviceId))
+    backend.marks[address] = c:hex(digest):lower()
+  end
+  return backend.marks[address]
+end
+
+-- With a sticky cookie, the share divides only new clients, until it is 100.
+local function backend_of(request)
+  local main, canary = request.rule.backend, request.rule.canary
+  if not canary then return main end
+  if canary.percent < 100 and cookie_of(request, main) then return main end
+  if cookie_of(request, canary.backend) then return canary.backend end
+  return math.random(100) <= canary.percent and canary.backend or main
+end
+
+local function choose(request, target)
+  local all = tasks.addresses(target, request.frame.names)
+  local cookie = cookie_of(request, target)
+  request.cookie = cookie
+  if cookie then
+    for _, address in ipairs(all) do
+      if mark_of(request, target, address) == cookie then return address end
+    end
+  end
+  return all[(#all < 2 or target.isOutside and not target.cookie) and 1 or math.random(#all)]
+end
+
+local function no_task(target, has_addresses)
+  if has_addresses then return answers.failure(502, 'no address accepts a connection') end
+  if target.isOutside then return answers.failure(502, 'the host has no address, or only refused ones') end
+  return answers.failure(503, 'the service has no running task')
+end
+
+local function aim(request, target, address, variant, start_us)
+  local txn = request.txn
+  request.address = address
+  txn:set_var('txn.address', address)
+  txn:set_var('txn.port', target.port)
+  txn:set_var('txn.pool', request.sni and start_us // POOL_US .. request.sni or start_us // POOL_US)
+  if request.sni then txn:set_var('txn.sni', request.sni) end
+  if target.timeoutMs then txn:set_var('txn.timeout', target.timeoutMs) end
+  txn:set_var('txn.backend', target.transport .. variant)
+end
+
+-- Returns whether the request may have a body, and whether HAProxy has all of it.
+local function body_of(request)
+  local f, has = request.txn.f, request.names.has
+  if has['content-length'] then
+    local length = f:req_body_size()
+    return length > 0, f:req_body_len() >= length
+  end
+  local is_open = has['transfer-encoding'] or not SAFE[request.method] and request.version:byte() > 49
+  return is_open, not is_open
+end
+
+function forward.start(request)
+  local txn, backend = request.txn, backend_of(request)
+  request.target = backend
+  local address, has_addresses = choose(request, backend), nil
+  if not address then address, has_addresses = tasks.await(backend, request.frame.names) end
+  if not address then return no_task(backend, has_addresses) end
+
+  local has, has_body, is_whole = request.names.has, body_of(request)
+  request.is_repeatable = not has_body and (SAFE[request.method] or has['idempotency-key'] or has['x-idempotency-key'])
+  local host = request.task_host or backend.hidesHost and (backend.outsideHost or addresses.with_port(address, backend.port))
+  if host then txn.http:req_set_header('host', host) end
+  if backend.tlsName then request.sni = backend.tlsName ~= '' and backend.tlsName or routes.bare_host(request):gsub('%.$', '') end
+  if backend.namesClient then txn:set_var('txn.client', request.client) end
+  if backend.cookie then txn:set_var('txn.edits', true) end
+  if request.pages then
+    -- Only there do the proxy's own failures become answers that a page can replace.
+    txn:set_var('txn.server', 'relay')
+  elseif not is_whole and not backend.isH2c then
+    -- If a reused connection breaks and HAProxy lacks a copy of the request, it hangs up on the client, and a browser sends it again.
+    txn:set_var('txn.server', 'fresh')
+  end
+  local variant = backend.compresses and has['accept-encoding'] and '-gzip' or request.counts_body and '-counted' or ''
+  aim(request, backend, address, variant, txn.f:date(0, 'us'))
+end
+
+function forward.order_text(fields)
+  local words = {}
+  for at, name in ipairs(ORDER) do words[at] = tostring(fields[name] or '') end
+  return table.concat(words, ' ')
+end
+
+-- Notes what has become of the first attempt.
+function forward.judge(txn, request)
+  local was_sent = txn.f:bc_timer_connect() >= 0
+  request.phase = not was_sent and 'unsent' or request.is_repeatable and txn.f:bc_reused() and 'repeat' or 'lost'
+end
+
+-- What the relay must do with a request.
+function forward.order(txn, request)
+  local phase = txn.f:txn_conn_retries() == 0 and 'first' or request.phase or 'lost'
+  return forward.order_text(setmetatable({ phase = phase, sni = request.sni, address = request.address }, { __index = request.target }))
+end
+
+function forward.relay(request)
+  local txn, target, at = request.txn, {}, 0
+  for word in (txn:get_var('txn.order') .. ' '):gmatch('(.-) ') do
+    at = at + 1
+    target[ORDER[at]] = word ~= '' and (math.tointeger(word) or word) or nil
+  end
+  request.is_relayed, request.target, request.sni, request.address = true, target, target.sni, target.address
+  request.method, request.host, request.uri = txn.f:method(), txn.f:req_fhdr('host') or '', txn.f:pathq() or ''
+  request.is_repeatable = SAFE[request.method] and txn.f:req_body_size() == 0
+  local phase = target.phase
+  if phase == 'lost' then
+    txn:set_var('txn.address', target.address)
+    return answers.failure(502, 'the task has closed the connection without an answer')
+  end
+  local address = phase == 'first' and (target.address or choose(request, target))
+  if not address then
+    -- The request itself may have crashed the task, so it gets one more attempt, and at the same task if that still listens.
+    local first, last = phase == 'repeat' and target.address, phase == 'unsent' and target.address
+    local has_addresses
+    address, has_addresses = tasks.await(target, request.frame.names, first, last)
+    if not address then return no_task(target, has_addresses) end
+    txn:set_var('txn.last', true)
+    txn:set_var('txn.server', 'fresh')
+  elseif not SAFE[request.method] then
+    txn:set_var('txn.server', 'fresh')
+  end
+  aim(request, target, address, '', math.tointeger(now_ms() // 1 * 1000))
+end
+
+-- The address that has answered; nil if none was reached.
+function forward.served(txn, request)
+  if txn.f:txn_conn_retries() == 0 and not request.pages then return request.address or nil end
+  return txn:get_var('txn.relayed')
+end
+
+function forward.edit(request)
+  local txn, backend = request.txn, request.target
+  local address = backend and backend.cookie and forward.served(txn, request)
+  local mark = address and mark_of(request, backend, address)
+  if mark and mark ~= request.cookie then
+    local attributes = request.cookie_attributes or request.scheme == 'https' and 'Path=/; Secure; SameSite=None' or 'Path=/'
+    txn.http:res_add_header('set-cookie', backend.cookie .. '=' .. mark .. '; ' .. attributes)
+  end
+  answers.edit(request)
+end
+
+return forward

@@ -1,0 +1,72 @@
+-- What the configuration (config.ts) calls. Each of HAProxy's threads has its own copy of these modules.
+
+local access_log = require('access-log')
+local answers = require('answers')
+local forward = require('forward')
+local requests = require('requests')
+local routes = require('routes')
+local steps = require('steps')
+
+collectgarbage('generational')
+
+-- HAProxy counts the instructions of a script to interrupt a long one, which halves its speed. None of these runs for long.
+local stop_counting = debug.sethook
+
+local function report(message)
+  io.stderr:write('[ALERT] the script has failed: ', debug.traceback(message, 2), '\n')
+end
+
+-- An action gets the request's state, and returns an answer if it has one.
+local function action(name, phase, state_of, run)
+  core.register_action(name, { phase }, function(txn)
+    stop_counting()
+    local request = state_of(txn)
+    request.txn = txn
+    local has_run, answer = xpcall(run, report, request)
+    if has_run and answer and request.pages then has_run, answer = xpcall(steps.with_page, report, request, answer) end
+    if not has_run then answer = answers.text(500, 'Internal Server Error') end
+    if answer then answers.send(request, answer) end
+  end)
+end
+
+local function new_state(txn)
+  local request = requests.new()
+  txn:set_priv(request)
+  return request
+end
+
+local function known_state(txn)
+  return txn:get_priv()
+end
+
+action('route', 'http-req', new_state, function(request)
+  request.frame = routes.frame()
+  return requests.read(request) or routes.find(request) or steps.run(request, 1)
+end)
+action('resume', 'http-req', known_state, steps.resume)
+action('replace', 'http-res', known_state, steps.replace)
+action('edit', 'http-after-res', known_state, forward.edit)
+action('relay', 'http-req', new_state, function(request)
+  request.frame = routes.frame()
+  return forward.relay(request)
+end)
+
+core.register_fetches('judge', function(txn)
+  forward.judge(txn, txn:get_priv())
+  return 'any'
+end)
+
+core.register_fetches('order', function(txn)
+  return forward.order(txn, txn:get_priv())
+end)
+
+core.register_fetches('finish', function(txn)
+  stop_counting()
+  local request = txn:get_priv()
+  if request then xpcall(access_log.finish, report, txn, request) end
+  return ''
+end)
+
+core.register_filter('body', require('body-filter'), function(class)
+  return class
+end)
