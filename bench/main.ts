@@ -4,7 +4,8 @@
  *   --only NAME   standing, idle, command, daily, cp, writes (cold: only its first part), secrets,
  *                 deploy (hundred: only its rows for 100 tasks), update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
- *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
+ *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns,
+ *                 proxy (routes, sites: one of its two parts), placement or scale;
  *                 may be repeated;
  *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups, silence (dead: only its last row)
  *                 and systemd (boot with the package) run only if they are named
@@ -51,7 +52,8 @@ import { encryption } from './networks/encryption.ts'
 import { overlay } from './networks/overlay.ts'
 import { spreading } from './networks/spread.ts'
 import { tables } from './networks/tables.ts'
-import { routes, sites } from './proxy/routes.ts'
+import { routes } from './proxy/routes.ts'
+import { sites } from './proxy/sites.ts'
 import { BenchCluster } from './support/bench-cluster.ts'
 import { describeMachine, gitRevision, loadNow } from './support/machine.ts'
 import type { Bench, Figure, Measure, Product } from './support/measure.ts'

@@ -9,7 +9,6 @@ const TIMEOUT_MS = 20_000
 
 const load = JSON.parse(process.argv[2] ?? '') as HttpsLoad
 const agent = new Agent({ keepAlive: load.keepAlive, secureContext: createSecureContext({ ca: load.ca }) })
-const turns = { taken: 0 }
 const stop = new AbortController()
 const endMs = performance.now() + load.maxMs
 const result = { answered: 0, failures: {} as Record<string, number> } satisfies HttpsLoadResult
@@ -17,16 +16,14 @@ process.stdin.resume().on('end', () => stop.abort())
 
 /** Resolves with the failure; empty for a good answer. */
 function send(address: string): Promise<string> {
-  const { host, hosts = [host], port = 443, path = '/' } = load
+  const { host } = load
   return new Promise((resolve) => {
     // The proxy would repeat a failed GET, and so hide the loss.
     const options = {
       host: address,
-      port,
-      path,
       method: 'POST',
       servername: host,
-      headers: { host: hosts[turns.taken++ % hosts.length] },
+      headers: { host },
       agent,
       timeout: TIMEOUT_MS,
     }

@@ -1,4 +1,4 @@
-// HTTPS requests from the lab's client, for tests and the bench.
+// HTTPS requests from the lab's client that count each lost request.
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
@@ -8,11 +8,7 @@ import type { Lab } from './lab.ts'
 export interface HttpsLoad {
   /** one client for each entry */
   readonly addresses: readonly string[]
-  readonly port?: number
   readonly host: string
-  /** values of the Host header, which the requests take in turn; default: `host` */
-  readonly hosts?: readonly string[]
-  readonly path?: string
   readonly ca: string
   readonly keepAlive: boolean
   /** between an answer and the client's next request */

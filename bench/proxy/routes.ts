@@ -1,180 +1,160 @@
 /**
- * The HTTP proxy with 1,000 routes: its requests a second, CPU and memory beside other proxies in front of the same container
- * (route-peers.ts), and the time until a new route answers. One node runs all of them, since all hosts share the cores.
+ * The HTTP proxy with 1,000 routes: its requests a second, processor time and memory beside Traefik in front of the same tasks, and the time
+ * until a new route answers. A second lab has the same routes with Caddy as our proxy, as in the last release. All write an access log.
  */
-import { join } from 'node:path'
-import { type HttpsLoad, httpsLoad } from '../../lab/https-load.ts'
-import type { LabHost } from '../../lab/lab-host.ts'
-import type { ContainerSpec, Labels, SwarmSpec } from '../../src/api/spec.ts'
-import { SeededRandom } from '../../src/lib/random.ts'
-import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
-import { load } from '../managers/load.ts'
-import { BenchCluster, until } from '../support/bench-cluster.ts'
+import { fromConda } from '../../lab/image-sources.ts'
+import { CADDY_IMAGE } from '../../lab/images.ts'
+import { until } from '../support/bench-cluster.ts'
 import { type Bench, type Figure, type Measure, rounds, Values } from '../support/measure.ts'
-import { inNewLab } from '../support/new-lab.ts'
-import { loadProxyImage, runningTasks } from '../support/services.ts'
-import { PEER_PORT, PEER_TITLES, routePeers, SPLIT_SITE } from './route-peers.ts'
+import { theirLabOf } from '../support/new-lab.ts'
+import { runningTasks } from '../support/services.ts'
+import type { Load } from './browser-load.ts'
+import {
+  answers,
+  createRoutes,
+  createServices,
+  onProxyNode,
+  type ProxyNode,
+  proxyOf,
+  published,
+  type Server,
+  serviceSpec,
+  startTraefik,
+  TRAEFIK,
+  underLoad,
+} from './proxy-node.ts'
+import type { PeerRoute } from './traefik-peer.ts'
 
-const HOSTS: readonly string[] = Array.from({ length: 1_000 }, (_, at) => `site${at}.test`)
-/** The host that gets the load. It is in the middle, because Traefik tries its routes one after another. */
-const HOST = HOSTS[HOSTS.length / 2]!
-/** Our table finds these two last, because it tries longer paths first. */
+const SITES = 1_000
+/** The site that gets the load. It is in the middle, because Traefik tries its routes one after another. */
+const SITE = `site${SITES / 2}`
+const HOST = `${SITE}.test`
+/** The host with four paths. */
+const SPLIT_HOST = 'paths.test'
+/** These two match last, because longer paths are tried first. */
 const SPLIT_PATHS: readonly string[] = ['/api/items', '/']
-const CLIENTS = 32
-const LOAD_MS = { keepAlive: 3_000, handshakes: 1_000 } as const
+
+const ROUTES: readonly PeerRoute[] = [
+  ...Array.from({ length: SITES }, (_, at) => ({ host: `site${at}.test`, service: `site${at}` })),
+  { host: SPLIT_HOST, service: 'pages', hasOptions: true },
+  ...['/admin', '/files', '/api'].map((path) => ({ host: SPLIT_HOST, path, service: 'api', hasOptions: true })),
+]
+const RUNNING: readonly string[] = [SITE, 'pages', 'api']
+
+const HTTP1 = { kind: 'http/1.1', host: HOST, path: '/', clients: 32, seconds: 4 } as const satisfies Load
+const NEW_CONNECTIONS: Load = { kind: 'new connections', host: HOST, path: '/', count: 400 }
+const PORTS = { traefik: 8443, task: 8080, firstNew: 9000 } as const
 const PUBLISHED = 'a published port'
-const ECHO: ContainerSpec = { Image: 'echo:1' }
-const ECHO_PORT = 8080
-const SERVICES_IN_TURN = 10
-/** About 70 requests a second. */
-const QUIET = {
-  id: 'quiet',
-  title: '10 quiet routes',
-  hosts: 10,
-  clients: 1,
-  pauseMs: 13,
-  maxMs: 8_000,
-  peerPort: 8443,
-}
-const SPREAD = {
-  id: 'spread',
-  title: '1,000 routes, load on all',
-  hosts: 1_000,
-  clients: CLIENTS,
-  pauseMs: 0,
-  maxMs: LOAD_MS.keepAlive,
-  peerPort: 8444,
-}
-
-interface Proxy {
-  readonly title: string
-  /** the name of its service */
-  readonly name: string
-  readonly port: number
-}
-
-interface Proxies {
-  readonly all: readonly Proxy[]
-  /** the roots of their certificates */
-  readonly ca: string
-}
+const CADDY = 'ours with Caddy'
 
 export const routes: Measure = {
   name: 'routes',
-  minutes: 3,
+  partOf: 'proxy',
+  minutes: 5,
   hasOwnLab: true,
-  run: onOneNode(async (bench, node) => {
-    const proxies = await startProxies(bench, node)
-    return [...(await newRoutes(bench, node)), ...(await requests(bench, node, proxies))]
-  }),
-}
-
-/** Requests that take all hosts in turn. Load on one host hides the proxy's DNS questions, because it caches each answer for 100 ms. */
-export const sites: Measure = {
-  name: 'sites',
-  minutes: 3,
-  hasOwnLab: true,
-  run: onOneNode(async (bench, node) => [await inTurn(bench, node, QUIET), await inTurn(bench, node, SPREAD)]),
-}
-
-function onOneNode(measure: (bench: Bench, node: LabHost) => Promise<readonly Figure[]>): Measure['run'] {
-  return (outer) =>
-    inNewLab(
-      outer.labName,
-      outer.swarmd,
-      async (lab) => {
-        const [ours, node] = [await BenchCluster.form(lab, 'swarmd'), lab.managers[0]!]
-        await setLabels(ours, { 'io.swarmctl.http.image': await loadProxyImage(ours) })
-        await ours.api(node, 'POST', '/networks/create', { Name: 'routes', Driver: 'overlay' })
-        return measure({ ...outer, ours }, node)
-      },
-      1,
-    )
-}
-
-/** The other proxies, which lead all of `names` to one service, and the root of their certificates. */
-function peersFor(node: LabHost, names: readonly string[], host: string, service: string) {
-  const context = { nowMs: Date.now(), random: new SeededRandom(1) }
-  const root = newWebRoot('bench', context)
-  const hosts = new Map(names.map((name) => [name, newHostCertificate(root, name, context)]))
-  const folder = join(node.paths.dir, `peers-${service}`)
-  return { root, others: routePeers({ folder, hosts, host, task: `tasks.${service}:${ECHO_PORT}` }) }
-}
-
-async function inTurn(bench: Bench, node: LabHost, shape: typeof QUIET): Promise<Figure> {
-  const { ours } = bench
-  const { id, peerPort, pauseMs, maxMs } = shape
-  const hosts = Array.from({ length: shape.hosts }, (_, at) => `${id}${at}.test`)
-  const host = hosts[0]!
-  const create = (body: object) => ours.api(node, 'POST', '/services/create', body)
-  for (let number = 0; number < SERVICES_IN_TURN; number++)
-    await create(spec(`${id}${number}`, ECHO, hosts.filter((_, at) => at % SERVICES_IN_TURN === number).join()))
-  const { root, others } = peersFor(node, hosts, host, `${id}0`)
-  const all: Proxy[] = [{ title: ours.title, name: 'swarmctl_proxy', port: 443 }]
-  const traefik = others.find(({ title }) => title === PEER_TITLES.loggingTraefik)
-  if (traefik) {
-    await create({ ...spec(`peer-${id}`, traefik.container), ...published(peerPort, PEER_PORT) })
-    all.push({ title: traefik.title, name: `peer-${id}`, port: peerPort })
-  }
-  for (const { port } of all)
-    for (const last of hosts.slice(-SERVICES_IN_TURN)) await answers(ours, node, `https://${last}:${port}`)
-  const { Certificate } = await ours.api<{ Certificate: string }>(node, 'GET', '/swarmd/routes/ca')
-  const addresses = Array<string>(shape.clients).fill(node.address)
-  const plan = { addresses, host, hosts, ca: root.certPem + Certificate, keepAlive: true, pauseMs, maxMs }
-  const cpu = new Values()
-  for (const round of rounds(bench))
-    for (const proxy of round % 2 === 0 ? all : all.toReversed())
-      cpu.add(proxy.title, (await underLoad(bench, node, proxy, plan)).cpuUs)
-  const name = `${shape.title}: proxy CPU for a request, beside Traefik`
-  return cpu.figure(bench, { name, unit: 'µs', better: 'lower' }, PEER_TITLES.loggingTraefik)
-}
-
-async function underLoad({ ours, say }: Bench, node: LabHost, { title, name, port }: Proxy, plan: HttpsLoad) {
-  const before = await usage(node, name)
-  const { answered, failures } = await httpsLoad(ours.lab, { ...plan, port })
-  if (Object.keys(failures).length > 0) say(`${title}: failed requests: ${JSON.stringify(failures)}`)
-  const { cpuMs, memoryMiB } = await usage(node, name)
-  return { perSecond: (answered * 1e3) / plan.maxMs, cpuUs: ((cpuMs - before.cpuMs) * 1e3) / answered, memoryMiB }
-}
-
-async function startProxies({ ours, say }: Bench, node: LabHost): Promise<Proxies> {
-  const { root, others } = peersFor(node, [...HOSTS, SPLIT_SITE.host], HOST, 'shop')
-  const peers = others.map((peer, at) => ({ ...peer, port: 8443 + at }))
-  if (!peers.some(({ title }) => title === PEER_TITLES.traefik)) say('there is no Traefik to compare with')
-  const idle = { Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: ECHO } }
-  const specs = [
-    ...HOSTS.filter((host) => host !== HOST).map((host, at) => ({ ...spec(`idle${at}`, ECHO, host), ...idle })),
-    spec('shop', ECHO, HOST),
-    spec('pages', ECHO, SPLIT_SITE.host, SPLIT_SITE.headers),
-    spec('api', ECHO, SPLIT_SITE.paths.map((path) => SPLIT_SITE.host + path).join(), {
-      ...SPLIT_SITE.headers,
-      'io.swarmctl.http.strip-prefix': 'on',
+  run: (outer) =>
+    onProxyNode(outer, async (node) => {
+      const bench = { ...outer, ours: node.cluster }
+      await createRoutes(node, ROUTES, (service) => RUNNING.includes(service))
+      const proxies = [proxyOf(node), ...(await startTraefik(node, PORTS.traefik, ROUTES))]
+      if (proxies.length === 1) bench.say('there is no Traefik to compare with')
+      const underLoads = await withCaddy(bench, (caddy) => requests(bench, node, [...proxies, ...caddy]))
+      return [...underLoads, ...(await newRoutes(bench, node))]
     }),
-    ...peers.map(({ name, container, port }) => ({ ...spec(name, container), ...published(port, PEER_PORT) })),
-  ]
-  const creations = specs.map((body) => ({ method: 'POST', path: '/services/create', body }))
-  await load({ socketPath: ours.socket(node), clients: CLIENTS, requests: creations })
-  const all = [{ title: ours.title, name: 'swarmctl_proxy', port: 443 }, ...peers]
-  for (const { port } of all) await answers(ours, node, `https://${HOST}:${port}`)
-  for (const path of SPLIT_PATHS) await answers(ours, node, `https://${SPLIT_SITE.host}${path}`)
-  const { Certificate } = await ours.api<{ Certificate: string }>(node, 'GET', '/swarmd/routes/ca')
-  return { all, ca: root.certPem + Certificate }
 }
 
-async function newRoutes(bench: Bench, node: LabHost): Promise<readonly Figure[]> {
-  const { ours } = bench
-  const [first, late] = [new Values(), new Values()]
+/** `work` gets no server on a machine without Caddy. */
+function withCaddy<T>(bench: Bench, work: (caddy: readonly Server[]) => Promise<T>): Promise<T> {
+  if (!fromConda('caddy')) return work([])
+  const serve = async (node: ProxyNode): Promise<T> => {
+    await createRoutes(node, ROUTES, (service) => RUNNING.includes(service))
+    return work([proxyOf(node, CADDY)])
+  }
+  return onProxyNode({ ...bench, labName: theirLabOf(bench.labName) }, serve, CADDY_IMAGE)
+}
+
+/** Each certificate is used once, so that the memory includes those that a proxy loads on demand. */
+async function warmUp(bench: Bench, proxy: Server): Promise<void> {
+  const { node, port } = proxy
+  for (const path of SPLIT_PATHS) await answers(node, `https://${SPLIT_HOST}:${port}${path}`)
+  await answers(node, `https://site[0-${SITES - 1}].test:${port}`, '-H', `Host: ${HOST}`)
+  await underLoad(bench, proxy, { ...HTTP1, seconds: 1 })
+}
+
+/** The same nginx without a proxy and without TLS, which shows how much more the load generator and the task could do. */
+async function bareTask(node: ProxyNode): Promise<Server> {
+  await createServices(node, [{ ...serviceSpec('bare'), ...published(PORTS.task) }])
+  await answers(node, `http://${HOST}:${PORTS.task}`)
+  return { title: PUBLISHED, node, service: 'bare', scheme: 'http', port: PORTS.task }
+}
+
+async function requests(bench: Bench, node: ProxyNode, proxies: readonly Server[]): Promise<readonly Figure[]> {
+  for (const proxy of proxies) await warmUp(bench, proxy)
+  const bare = await bareTask(node)
+  const [rate, splitRate, http2Rate] = [new Values(), new Values(), new Values()]
+  const [cpu, http2Cpu, daemonsCpu, handshake] = [new Values(), new Values(), new Values(), new Values()]
+  const memory = new Values()
   for (const round of rounds(bench)) {
-    const port = 9000 + round
+    rate.add(bare.title, (await underLoad(bench, bare, { ...HTTP1, seconds: 1 })).perSecond)
+    for (const proxy of round % 2 === 0 ? proxies : proxies.toReversed()) {
+      const { title } = proxy
+      const http1 = await underLoad(bench, proxy, HTTP1)
+      rate.add(title, http1.perSecond)
+      cpu.add(title, http1.cpuUs)
+      daemonsCpu.add(title, http1.daemonsCpuUs)
+      memory.add(title, http1.memoryMiB)
+      handshake.add(title, (await underLoad(bench, proxy, NEW_CONNECTIONS)).cpuUs)
+      if (title === CADDY) continue
+      const http2 = await underLoad(bench, proxy, { ...HTTP1, kind: 'http/2' })
+      http2Rate.add(title, http2.perSecond)
+      http2Cpu.add(title, http2.cpuUs)
+      const path = SPLIT_PATHS[round % SPLIT_PATHS.length]!
+      splitRate.add(title, (await underLoad(bench, proxy, { ...HTTP1, host: SPLIT_HOST, path })).perSecond)
+    }
+  }
+  const figure = (
+    values: Values,
+    name: string,
+    unit: '/s' | 'µs' | 'MiB',
+    reference: string,
+    target?: number,
+  ): Figure => {
+    const better = unit === '/s' ? 'higher' : 'lower'
+    return values.figure(bench, { name: `1,000 routes: ${name}`, unit, better, ...(target && { target }) }, reference)
+  }
+  return [
+    figure(rate, 'requests, beside Traefik', '/s', TRAEFIK, 2),
+    figure(splitRate, 'requests to four paths with options, beside Traefik', '/s', TRAEFIK, 2),
+    figure(http2Rate, 'requests over HTTP/2, beside Traefik', '/s', TRAEFIK, 2),
+    figure(cpu, 'proxy CPU for a request, beside Traefik', 'µs', TRAEFIK, 0.4),
+    figure(http2Cpu, 'proxy CPU for a request over HTTP/2, beside Traefik', 'µs', TRAEFIK, 0.4),
+    figure(handshake, 'proxy CPU for a new connection, beside Traefik', 'µs', TRAEFIK, 1),
+    figure(memory, 'proxy memory, beside Traefik', 'MiB', TRAEFIK, 0.5),
+    figure(rate, 'requests, beside ours with Caddy', '/s', CADDY),
+    figure(cpu, 'proxy CPU for a request, beside ours with Caddy', 'µs', CADDY),
+    figure(daemonsCpu, 'swarmd CPU for a request, beside ours with Caddy', 'µs', CADDY),
+    figure(handshake, 'proxy CPU for a new connection, beside ours with Caddy', 'µs', CADDY),
+    figure(memory, 'proxy memory, beside ours with Caddy', 'MiB', CADDY),
+    figure(rate, 'requests, beside no proxy', '/s', PUBLISHED),
+  ]
+}
+
+async function newRoutes(bench: Bench, node: ProxyNode): Promise<readonly Figure[]> {
+  const { cluster, host } = node
+  const [first, late] = [new Values(), new Values()]
+  // A round takes two seconds, so all of them run although the load has used up the measure's time.
+  for (let round = 0; round < bench.runs; round++) {
+    const port = PORTS.firstNew + round
+    const route = `new${round}.test`
     for (const [title, url, body] of [
-      [ours.title, `https://new${round}.test`, spec(`new${round}`, ECHO, `new${round}.test:${ECHO_PORT}`)],
-      [PUBLISHED, `http://${HOST}:${port}`, { ...spec(`port${round}`, ECHO), ...published(port, ECHO_PORT) }],
+      [cluster.title, `https://${route}`, serviceSpec(`new${round}`, { 'io.swarmctl.http': route })],
+      [PUBLISHED, `http://${HOST}:${port}`, { ...serviceSpec(`port${round}`), ...published(port) }],
     ] as const) {
       const startMs = performance.now()
-      const { ID } = await ours.api<{ ID: string }>(node, 'POST', '/services/create', body)
-      await until('the task runs', async () => (await runningTasks(ours, node, ID)) > 0)
+      const { ID } = await cluster.api<{ ID: string }>(host, 'POST', '/services/create', body)
+      await until('the task runs', async () => (await runningTasks(cluster, host, ID)) > 0)
       const runsMs = performance.now()
-      await answers(ours, node, url)
+      await answers(node, url)
       late.add(title, performance.now() - runsMs)
       first.add(title, performance.now() - startMs)
     }
@@ -187,85 +167,4 @@ async function newRoutes(bench: Bench, node: LabHost): Promise<readonly Figure[]
       PUBLISHED,
     ),
   ]
-}
-
-async function requests(bench: Bench, node: LabHost, { all, ca }: Proxies): Promise<readonly Figure[]> {
-  const { ours } = bench
-  const { caddy, loggingCaddy, traefik, loggingTraefik } = PEER_TITLES
-  const turn = (proxy: Proxy, keepAlive: boolean, host = HOST, path = '/') => {
-    const maxMs = keepAlive ? LOAD_MS.keepAlive : LOAD_MS.handshakes
-    const addresses = Array<string>(CLIENTS).fill(node.address)
-    return underLoad(bench, node, proxy, { addresses, host, path, ca, keepAlive, pauseMs: 0, maxMs })
-  }
-  const [rate, cpu, handshake, memory] = [new Values(), new Values(), new Values(), new Values()]
-  const splitRate = new Values()
-  for (const round of rounds(bench)) {
-    for (const proxy of round % 2 === 0 ? all : all.toReversed()) {
-      const { title } = proxy
-      const { perSecond, cpuUs, memoryMiB } = await turn(proxy, true)
-      rate.add(title, perSecond)
-      cpu.add(title, cpuUs)
-      memory.add(title, memoryMiB)
-      if (title === ours.title || title === loggingCaddy) handshake.add(title, (await turn(proxy, false)).cpuUs)
-      if (title === ours.title || title === loggingTraefik)
-        for (const path of SPLIT_PATHS) splitRate.add(title, (await turn(proxy, true, SPLIT_SITE.host, path)).perSecond)
-    }
-  }
-  const higher = { unit: '/s', better: 'higher' } as const
-  const lower = (name: string, unit: string) => ({ name: `1,000 routes: ${name}`, unit, better: 'lower' }) as const
-  return [
-    rate.figure(bench, { ...higher, name: '1,000 routes: requests' }, loggingCaddy),
-    rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside a bare Caddy' }, caddy),
-    rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside Traefik', target: 1 }, loggingTraefik),
-    rate.figure(bench, { ...higher, name: '1,000 routes: requests, beside a bare Traefik' }, traefik),
-    splitRate.figure(
-      bench,
-      { ...higher, name: '1,000 routes: requests to four paths with options, beside Traefik', target: 1 },
-      loggingTraefik,
-    ),
-    cpu.figure(bench, lower('proxy CPU for a request', 'µs'), loggingCaddy),
-    cpu.figure(bench, lower('proxy CPU for a request, beside Traefik', 'µs'), loggingTraefik),
-    handshake.figure(bench, lower('proxy CPU for a new connection', 'µs'), loggingCaddy),
-    memory.figure(bench, lower('proxy memory', 'MiB'), loggingCaddy),
-    memory.figure(bench, lower('proxy memory, beside Traefik', 'MiB'), loggingTraefik),
-  ]
-}
-
-function spec(Name: string, ContainerSpec: ContainerSpec, route?: string, options?: Labels): object {
-  return {
-    Name,
-    Labels: { 'io.swarmctl.pull-policy': 'never', 'io.swarmctl.http': route, ...options },
-    TaskTemplate: { ContainerSpec, Networks: [{ Target: 'routes' }] },
-  }
-}
-
-function published(PublishedPort: number, TargetPort: number): object {
-  return { EndpointSpec: { Ports: [{ TargetPort, PublishedPort }] } }
-}
-
-async function answers({ lab }: BenchCluster, node: LabHost, url: string): Promise<void> {
-  const curl = ['curl', '-skf', '-m', '10', '--noproxy', '*', '--connect-to', `::${node.address}:`]
-  await until(url, async () => (await lab.client([...curl, url])).code === 0)
-}
-
-async function setLabels(cluster: BenchCluster, labels: Labels): Promise<void> {
-  const leader = await cluster.leader()
-  const { Version, Spec } = await cluster.api<{ Version: { Index: number }; Spec: SwarmSpec }>(leader, 'GET', '/swarm')
-  await cluster.api(leader, 'POST', `/swarm/update?version=${Version.Index}`, {
-    ...Spec,
-    Labels: { ...Spec.Labels, ...labels },
-  })
-}
-
-async function usage(node: LabHost, service: string): Promise<{ readonly cpuMs: number; readonly memoryMiB: number }> {
-  const docker = async (...args: string[]) => (await node.docker(args, { to: 'engine' })).stdout.trim()
-  const text = await docker(
-    'exec',
-    await docker('ps', '-qf', `name=${service}`),
-    'cat',
-    '/proc/1/stat',
-    '/proc/1/status',
-  )
-  const [user, system] = text.split(' ').slice(13)
-  return { cpuMs: 10 * (Number(user) + Number(system)), memoryMiB: Number(/VmRSS:\s+(\d+)/.exec(text)?.[1]) / 1024 }
 }

@@ -32,7 +32,7 @@ export async function createService(cluster: BenchCluster, host: LabHost, spec: 
 /** Loads the proxy's image into all engines. @returns its id, for which no engine asks a registry, as it would for the tag */
 export async function loadProxyImage(cluster: BenchCluster): Promise<string> {
   await cluster.lab.loadImages('https')
-  return (await cluster.api<{ Id: string }>(await cluster.leader(), 'GET', '/images/caddy:lab/json')).Id
+  return (await cluster.api<{ Id: string }>(await cluster.leader(), 'GET', '/images/haproxy:lab/json')).Id
 }
 
 export interface TaskObject {

@@ -36,7 +36,12 @@ export function withChildren(pids: readonly number[]): readonly number[] {
  * that run the same program share them.
  */
 export function residentMiB(pids: readonly number[]): number {
-  return privateMiB(pids) + Math.max(...pids.map((pid) => statusField(`/proc/${pid}`, 'RssFile'))) / 1024
+  return privateMiB(pids) + fileMiB(pids)
+}
+
+/** The resident pages of files, of the process that has the most. */
+export function fileMiB(pids: readonly number[]): number {
+  return Math.max(...pids.map((pid) => statusField(`/proc/${pid}`, 'RssFile'))) / 1024
 }
 
 /** Resident memory without the pages of files, which the kernel can drop and read again. */
