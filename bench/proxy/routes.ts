@@ -78,7 +78,7 @@ async function warmUp(bench: Bench, proxy: Server): Promise<void> {
   const { node, port } = proxy
   for (const path of SPLIT_PATHS) await answers(node, `https://${SPLIT_HOST}:${port}${path}`)
   await answers(node, `https://site[0-${SITES - 1}].test:${port}`, '-H', `Host: ${HOST}`)
-  await underLoad(bench, proxy, { ...HTTP1, seconds: 1 })
+  await underLoad(bench, proxy, HTTP1)
 }
 
 /** The same nginx without a proxy and without TLS, which shows how much more the load generator and the task could do. */
@@ -95,7 +95,7 @@ async function requests(bench: Bench, node: ProxyNode, proxies: readonly Server[
   const [cpu, http2Cpu, daemonsCpu, handshake] = [new Values(), new Values(), new Values(), new Values()]
   const memory = new Values()
   for (const round of rounds(bench)) {
-    rate.add(bare.title, (await underLoad(bench, bare, { ...HTTP1, seconds: 1 })).perSecond)
+    rate.add(bare.title, (await underLoad(bench, bare, { ...HTTP1, seconds: 2 })).perSecond)
     for (const proxy of round % 2 === 0 ? proxies : proxies.toReversed()) {
       const { title } = proxy
       const http1 = await underLoad(bench, proxy, HTTP1)
