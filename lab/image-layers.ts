@@ -121,6 +121,7 @@ async function haproxyLayer(): Promise<readonly Entry[]> {
   return [
     ...users('haproxy:x:99:99::/var/lib/haproxy:/bin/sh'),
     ...(await findHaproxy()).map(({ path, from }) => copy(path, from)),
+    copy('bin/perl', '/usr/bin/perl'), // checks bcrypt hashes; HAProxy's newer libraries are all that it needs
     copy('usr/local/bin/docker-entrypoint.sh', ownFile('haproxy-entrypoint')),
     { kind: 'folder', path: 'var/lib/haproxy', mode: 0o755, owner: 99 },
     folder('usr/local/etc/haproxy', 0o755),
