@@ -44,6 +44,8 @@ export const LEVELS = {
   movedIn: 18,
   /** A leader of 0.9.0 would open a port on every node, and a node of 0.9.0 cannot tell whether a port is meant for it. */
   limitedPorts: 18,
+  /** A leader of 0.9.0 would ignore Traefik's limits, and drop the routes of a service with one of our labels for limits. */
+  routeLimits: 18,
   /** A leader of 0.9.0 would end an encryption that no label asks for, and ignore that a joining node waits for it. */
   automaticEncryption: 18,
 } as const

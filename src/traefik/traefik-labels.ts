@@ -19,6 +19,7 @@ import type { Labels } from '../api/spec.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 import { parseAddress } from '../lib/ip/cidr.ts'
 import { printable } from '../lib/text/escape-units.ts'
+import { isLimit, type LimitUse, traefikLimits } from './traefik-limits.ts'
 import {
   type Fields,
   type Middleware,
@@ -211,21 +212,26 @@ function handlingOf(
   if ((router.get('tls.options') || 'default') !== 'default')
     throw new ValueError('its tls.options may ask for client certificates')
   const types = new Set<string>()
-  const stepsOf = (fields: Fields) =>
+  const uses: LimitUse[] = []
+  const stepsOf = (fields: Fields, scope: string) =>
     middlewareSteps(
       fields.get('middlewares') ?? '',
       scheme,
       middleware,
       (label) => problems.add(ignored(label)),
-      (type) => types.add(type),
+      (options) => {
+        types.add(options.type)
+        if (isLimit(options)) uses.push({ options, scope })
+      },
     )
-  const steps = stepsOf(router)
+  const steps = stepsOf(router, name)
   if (steps.some(({ kind }) => kind === 'redirect')) return { steps, port: undefined, options: {} }
   const wanted = router.get('service')
   if (wanted === 'noop@internal') return { steps: [...steps, UNAVAILABLE], port: undefined, options: {} }
   if (wanted?.endsWith('@internal')) throw new ValueError(`${wanted} is a part of Traefik itself: remove the router`)
   if (!wanted && services.size > 1) throw new ValueError('it names none of the services in the labels')
-  const fields = wanted ? services.get(referenced(wanted)) : ([...services.values()][0] ?? new Map<string, string>())
+  const serviceName = wanted ? referenced(wanted) : ([...services.keys()][0] ?? '')
+  const fields = services.get(serviceName) ?? (wanted ? undefined : new Map<string, string>())
   if (!fields) throw new ValueError(`the labels of this service do not define the service ${wanted}`)
   const service = traefikService(fields)
   const trust = service.options.protocol === 'https' ? tls() : undefined
@@ -233,10 +239,14 @@ function handlingOf(
     problems.add(
       `router ${name} needs a public certificate for its host in the tasks: otherwise set ${HTTP_LABEL}.tls-ca, tls-name or tls-verify`,
     )
+  // No router's name has a dot.
+  const all = [...steps, ...stepsOf(fields, `services.${serviceName}`), ...service.steps]
+  const identities = identitiesOf({ steps: all }).filter((header) => !CREDENTIALS.includes(header))
+  const limits = traefikLimits(uses, identities, (problem) => problems.add(problem))
   return {
-    steps: [...steps, ...stepsOf(fields), ...service.steps],
+    steps: all,
     port: service.port,
-    options: { ...service.options, ...trust, compress: types.has('compress') },
+    options: { ...service.options, ...trust, compress: types.has('compress'), limits },
   }
 }
 
@@ -261,7 +271,7 @@ function reachesTasks({ steps }: Route): boolean {
   return !steps.some(({ kind }) => kind === 'redirect' || kind === 'unavailable')
 }
 
-function identitiesOf({ steps }: Route): readonly string[] {
+function identitiesOf({ steps }: Pick<Route, 'steps'>): readonly string[] {
   return steps.flatMap((step) => {
     if (step.kind === 'forward-auth') return step.copied
     return step.kind === 'basic-auth' || step.kind === 'users-secret' ? (step.userHeader ?? []) : []

@@ -17,6 +17,7 @@ import type { Labels } from '../api/spec.ts'
 import { STACK_LABEL } from '../api/stacks/stack-plan.ts'
 import { ValueError } from '../lib/go-text/strconv.ts'
 import { headerSteps } from './traefik-headers.ts'
+import { isLimit } from './traefik-limits.ts'
 import { ifValid, TraefikOptions } from './traefik-options.ts'
 
 /** The labels of one router, service or middleware, keyed by the rest of the label's name in lower case. */
@@ -72,7 +73,7 @@ export function referenced(text: string): string {
 
 /**
  * @param ignored called with each label that the steps leave out
- * @param met called with the type of each middleware
+ * @param met called with each middleware. It must read the options of a limit, which is no step.
  * @throws {ValueError} if a middleware that may restrict access cannot be translated
  */
 export function middlewareSteps(
@@ -80,7 +81,7 @@ export function middlewareSteps(
   scheme: Route['scheme'],
   find: (name: string) => Middleware | undefined,
   ignored: (label: string) => void,
-  met: (type: string) => void = () => {},
+  met: (options: TraefikOptions) => void = () => {},
 ): readonly RouteStep[] {
   const names = list === '' ? [] : [...itemsOf(list)]
   const steps: RouteStep[] = []
@@ -95,8 +96,9 @@ export function middlewareSteps(
       )
     if (second !== undefined) throw new ValueError(`the middleware ${name} has two types`)
     if (found.isDisputed) throw new ValueError(`several services define the middleware ${name} in different ways`)
-    met(type)
     const options = new TraefikOptions(name, type, found.fields)
+    met(options)
+    if (isLimit(options)) continue
     if (type === 'chain') names.unshift(...options.required('middlewares', itemsOf))
     else steps.push(...stepsOf(type, options, scheme, found.stack))
     for (const field of options.unread) {
@@ -166,8 +168,6 @@ function stepsOf(
       options.skip('attempts', 'initialinterval')
       return []
     // These middlewares do not control access, so a route also works without them.
-    case 'ratelimit':
-    case 'inflightreq':
     case 'circuitbreaker':
     case 'contenttype':
       return []

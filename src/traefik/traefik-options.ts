@@ -6,14 +6,14 @@ import { ValueError } from '../lib/go-text/strconv.ts'
 const MAX_OPTIONS = 256
 
 export class TraefikOptions {
-  readonly #name: string
-  readonly #type: string
+  readonly name: string
+  readonly type: string
   readonly #unread = new Map<string, string>()
 
   /** @param fields the middleware's labels, such as `basicauth.users` */
   constructor(name: string, type: string, fields: ReadonlyMap<string, string>) {
-    this.#name = name
-    this.#type = type
+    this.name = name
+    this.type = type
     if (fields.size > MAX_OPTIONS) throw new ValueError(`the middleware ${name} has more than ${MAX_OPTIONS} labels`)
     // Traefik also accepts a list as separate labels with an index, such as `users[0]`.
     for (const [label, text] of fields) {
@@ -29,7 +29,7 @@ export class TraefikOptions {
 
   /** Parses an option and marks it as read; undefined if the option is missing or empty. If `parse` throws, the option stays unread. */
   optional<T>(option: string, parse: (text: string) => T): T | undefined {
-    const field = option ? `${this.#type}.${option}` : this.#type
+    const field = option ? `${this.type}.${option}` : this.type
     const text = this.#unread.get(field)
     const value = text ? parse(text) : undefined
     this.#unread.delete(field)
@@ -43,7 +43,7 @@ export class TraefikOptions {
 
   required<T>(option: string, parse: (text: string) => T): T {
     const value = this.optional(option, parse)
-    if (value === undefined) throw new ValueError(`the middleware ${this.#name} needs ${this.#type}.${option}`)
+    if (value === undefined) throw new ValueError(`the middleware ${this.name} needs ${this.type}.${option}`)
     return value
   }
 
@@ -53,7 +53,7 @@ export class TraefikOptions {
 
   /** The keys of an option that is a map. */
   keysOf(option: string): readonly string[] {
-    const prefix = `${this.#type}.${option}.`
+    const prefix = `${this.type}.${option}.`
     return this.unread.flatMap((field) => (field.startsWith(prefix) ? [field.slice(prefix.length)] : []))
   }
 

@@ -182,10 +182,10 @@ t.test('what cannot be translated is named, and never opens a route', async (t) 
     t.same(lines(found), ['http://a.test unavailable'])
     t.match(found.problems.join(), cause)
   }
-  const found = middleware({ 'ratelimit.average': '1' })
+  const found = middleware({ 'circuitbreaker.expression': 'x' })
   t.same(
     [lines(found), found.problems],
-    [['http://a.test'], ['label traefik.http.middlewares.m.ratelimit.average has no effect']],
+    [['http://a.test'], ['label traefik.http.middlewares.m.circuitbreaker.expression has no effect']],
   )
 })
 

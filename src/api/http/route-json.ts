@@ -7,6 +7,8 @@ export interface RouteJson {
   readonly ServiceID: string
   readonly Port: number
   readonly Options: readonly string[]
+  /** those of `Options` that are limits, while they wait for the cluster's feature level to rise */
+  readonly ComingLimits?: readonly string[]
   /** number of tasks that take requests */
   readonly Tasks: number
   /** the host outside the cluster that takes the requests in place of tasks */

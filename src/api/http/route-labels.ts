@@ -3,8 +3,10 @@
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { printable } from '../../lib/text/escape-units.ts'
 import { fewHeaders } from '../routes/header-values.ts'
+import { defaultBurst } from '../routes/limit-values.ts'
 import {
   type Header,
+  type Limit,
   type Route,
   type RouteOptions,
   type RouteStep,
@@ -23,7 +25,7 @@ import { STACK_LABEL } from '../stacks/stack-plan.ts'
 export const STICKY_COOKIE = 'swarmctl_task'
 
 /** If `A` is in this list, an option `A.B` is valid only together with the option `A`. */
-const MAIN_OPTIONS: readonly string[] = ['basic-auth', 'forward-auth', 'cors']
+const MAIN_OPTIONS: readonly string[] = ['basic-auth', 'forward-auth', 'cors', 'rate-limit']
 const SIDES = ['request', 'response'] as const
 
 /**
@@ -126,11 +128,21 @@ function routeOf(address: Address, given: GivenOptions): Route {
     certificate: given.certificate,
     acme: given.acme,
     acmeEab: given['acme.eab'],
+    limits: limitsOf(given),
   }
   // Traefik's default priority is the length of a router's rule. This route gets the length of the equivalent rule, so that routes from our
   // labels and from Traefik's labels are ranked alike when they share a host.
   const priority = `Host('${host}')${path && ` && PathPrefix('${path}')`}`.length
   return { ...address, match: 'folder', priority, steps, options }
+}
+
+function limitsOf(given: GivenOptions): readonly Limit[] | undefined {
+  const { 'rate-limit': rate, 'rate-limit.burst': burst, 'max-concurrent': requests } = given
+  const counted = { scope: '', source: 'client' } as const
+  const limits: Limit[] = []
+  if (rate) limits.push({ kind: 'rate', ...rate, burst: burst ?? defaultBurst(rate), ...counted })
+  if (requests) limits.push({ kind: 'concurrent', requests, ...counted })
+  return limits.length > 0 ? limits : undefined
 }
 
 const HSTS_HEADER = 'Strict-Transport-Security'

@@ -250,8 +250,28 @@ export function routeFeatures({ match, path, when = [], steps, options }: Route)
     ...(path !== '' && match !== 'folder' ? [`match=${match}`] : []),
     ...when.map((condition) => `if=${conditionText(condition)}`),
     ...steps.map(stepText),
+    ...(options.limits ?? []).map(limitText),
     ...Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`])),
   ]
+}
+
+/** Such as `rate-limit=100/m,burst=20` or `max-concurrent=10,per=host`. */
+export function limitText(limit: Limit): string {
+  const { source, requests } = limit
+  const per = source === 'client' ? '' : `,per=${source === 'host' ? source : `header(${source.header})`}`
+  if (limit.kind === 'concurrent') return `max-concurrent=${requests}${per}`
+  return `rate-limit=${requests}/${periodText(limit.periodMs)},burst=${limit.burst}${per}`
+}
+
+const UNITS: ReadonlyMap<number, string> = new Map([
+  [1000, 's'],
+  [60_000, 'm'],
+  [3_600_000, 'h'],
+])
+
+function periodText(periodMs: number): string {
+  const [unitMs, unit] = [...UNITS].findLast(([ms]) => periodMs % ms === 0) ?? [1, 'ms']
+  return periodMs === unitMs && unit !== 'ms' ? unit : `${periodMs / unitMs}${unit}`
 }
 
 function conditionText(condition: Condition): string {

@@ -1,6 +1,7 @@
 // The label with a service's HTTP routes, and the options that apply to all of them.
 
 import { durationMs, parseBytes } from '../../lib/go-text/units.ts'
+import { LEVELS } from '../feature-levels.ts'
 import {
   headerNameOf,
   headerNamesOf,
@@ -11,6 +12,7 @@ import {
   tokensOf,
   urlTemplateOf,
 } from '../routes/header-values.ts'
+import { rateOf, requestsOf } from '../routes/limit-values.ts'
 import type { Header } from '../routes/route.ts'
 import {
   ACME_SERVER_NAMES,
@@ -38,6 +40,7 @@ const row = rowMaker(['service'])
 const SWITCH = trimmed('on or off', ['on', 'off'], switchOf)
 const SECRET = trimmed('the name of a secret', [], validName)
 const CONFIG = trimmed('the name of a config', [], validName)
+const REQUESTS = trimmed('1 to 1000000', ['100'], requestsOf)
 const HEADER_NAMES = 'names of headers, separated by commas'
 
 export const ROUTES = row({
@@ -202,6 +205,30 @@ export const ROUTE_OPTIONS = {
     help: 'answers 413 to larger uploads',
     format: trimmed('a size such as 512k or 10m', ['10m'], sizeOf),
     unset: 'no limit',
+    role: 'deployer',
+  }),
+  'rate-limit': row({
+    label: 'io.swarmctl.http.rate-limit',
+    help: 'answers 429 to a client that sends more requests than this on average; each node counts by itself',
+    format: trimmed('1 to 1000000 requests in at most 24h, such as 10/s, 100/m or 5/10m', ['10/s', '100/m'], rateOf),
+    unset: 'no limit',
+    level: LEVELS.routeLimits,
+    role: 'deployer',
+  }),
+  'rate-limit.burst': row({
+    label: 'io.swarmctl.http.rate-limit.burst',
+    help: 'how many requests a client may send at once after a pause',
+    format: REQUESTS,
+    unset: 'the requests of one period, or of 10 s if those are more',
+    level: LEVELS.routeLimits,
+    role: 'deployer',
+  }),
+  'max-concurrent': row({
+    label: 'io.swarmctl.http.max-concurrent',
+    help: 'answers 429 to a client that has this many requests open on the node',
+    format: REQUESTS,
+    unset: 'no limit',
+    level: LEVELS.routeLimits,
     role: 'deployer',
   }),
   weight: row({

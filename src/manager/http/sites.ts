@@ -9,6 +9,7 @@ import type { SwarmSpec } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 import { getsTraffic } from '../tasks/serving.ts'
 import { namedDirectory } from './order-plan.ts'
+import { sendsLimits } from './route-limits.ts'
 import type { HostRoutes, RouteEntry } from './route-table.ts'
 import { HOST_PREFIX } from './web-certificates.ts'
 
@@ -32,10 +33,10 @@ function isChallenged(spec: SwarmSpec | undefined, routes: HostRoutes): boolean 
 
 /**
  * One route as the proxies get it. A canary (a route with a weight) becomes part of the main service's route and yields undefined here, so
- * that its requests cannot bypass the main route's steps.
+ * that its requests cannot bypass the main route's steps and limits.
  */
 function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[]): SiteRoute | undefined {
-  const { scheme, path, match, when } = entry.route
+  const { scheme, path, match, when, options } = entry.route
   const other = all.find(
     (one) =>
       isCanary(one) !== isCanary(entry) &&
@@ -52,6 +53,7 @@ function siteRoute(view: StoreView, entry: RouteEntry, all: readonly RouteEntry[
     url: shortUrl(entry.route),
     ...(entry.isStrict && { isStrict: true }),
     steps: entry.steps,
+    ...(options.limits && sendsLimits(view) && { limits: options.limits }),
     backend: backendOf(entry),
   }
   const percent = other?.route.options.weight

@@ -14,6 +14,7 @@ import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
 import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
 import { routeFaults } from '../http/route-faults.ts'
+import { limitsObstacle } from '../http/route-limits.ts'
 import { chooseVersion, usesIn, versionsOf } from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'
 import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
@@ -77,6 +78,7 @@ export function checkRouteLabels(view: StoreView, spec: ServiceSpec, before: Ser
 export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const { routes, problems } = routeReader(view)(spec)
   const obstacle = routes.length > 0 && proxyObstacle(view)
+  const unlimited = routes.some(({ options }) => options.limits) && limitsObstacle(view)
   const published = (spec.EndpointSpec?.Ports ?? []).flatMap(({ TargetPort }) => TargetPort ?? [])
   return [
     ...misplacedLabels(spec, httpSettings(view.cluster()?.spec).readsTraefik),
@@ -86,6 +88,7 @@ export function routeWarnings(view: StoreView, spec: ServiceSpec): readonly stri
     ...gapWarnings(view, spec),
     ...routes.flatMap((route) => portMistakes(route, published, externalHost(spec))).slice(0, 1),
     ...(obstacle ? [obstacle] : []),
+    ...(unlimited ? [unlimited] : []),
   ]
 }
 

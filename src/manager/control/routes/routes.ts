@@ -4,13 +4,14 @@ import { basicOutcome } from '../../../api/http/basic-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
-import { blocksClients, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/routes/route.ts'
+import { blocksClients, limitText, PROXY_SERVICE, routeFeatures, routeUrl } from '../../../api/routes/route.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
 import { misplacedLabels, unreadLabels } from '../../../traefik/label-mistakes.ts'
 import { type CertificateState, certificateState } from '../../http/certificate-state.ts'
 import { overruledCertificates } from '../../http/overruled-certificates.ts'
 import { lostProxyNodes, proxyNodes, proxyObstacle } from '../../http/proxy-service.ts'
 import { routeErrors, routeErrorsText } from '../../http/route-errors.ts'
+import { limitsObstacle, sendsLimits } from '../../http/route-limits.ts'
 import { routeTable } from '../../http/route-table.ts'
 import { middlewareFinder, routeReader } from '../../http/service-routes.ts'
 import { shortUrl } from '../../http/sites.ts'
@@ -45,6 +46,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
   const lost = lostProxies(view)
   const shared = middlewareFinder(view)
   const failing = routeErrors(view)
+  const unlimited = limitsObstacle(view)
   const unread = new Map(view.httpBackends().map(({ id, spec }) => [id, unreadLabels(spec.Labels, shared)]))
   return [...routeTable(view)].flatMap(([host, routes]) => {
     const state = told(certificateState(view, host, routes, nowMs), verbosity)
@@ -56,6 +58,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
       // If the route restricts access, the warning about proxies on down nodes comes early in `Problems`, because `route ls` shows only the
       // first problem.
       const isGuarded = steps.some(blocksClients)
+      const { limits } = route.options
       const errors = failing.get(service.spec.Name ?? '')?.find((one) => one.route === shortUrl(route))
       return {
         URL: routeUrl(route),
@@ -64,6 +67,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
         ServiceID: service.id,
         Port: port,
         Options: routeFeatures(route),
+        ...(limits && !sendsLimits(view) && { ComingLimits: limits.map(limitText) }),
         Tasks: view.tasksOfService(service.id).filter((task) => task.httpRole && getsTraffic(task)).length,
         ...(external && { External: external }),
         ...(secure && { Certificate: secure.json }),
@@ -78,6 +82,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
           ...(overruled.get(entry) ?? []),
           ...read(service.spec).problems.slice(0, MAX_LINES),
           ...(errors ? [routeErrorsText(errors)] : []),
+          ...(limits && unlimited ? [unlimited] : []),
           ...(isGuarded ? [] : lost),
         ],
       }

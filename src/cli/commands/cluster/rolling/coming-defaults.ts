@@ -1,8 +1,10 @@
-// Tells what `cluster upgrade --finish` changes for folders, while the user can still set labels or roll back.
+// Tells what `cluster upgrade --finish` changes for folders and routes, while the user can still set labels or roll back.
 
 import type { FolderJson } from '../../../../api/backups/json.ts'
 import { LEVELS, OLDEST_LEVEL } from '../../../../api/feature-levels.ts'
+import type { RouteJson } from '../../../../api/http/route-json.ts'
 import { BACKUPS } from '../../../../api/settings/backups.ts'
+import { PROXY } from '../../../../api/settings/proxy.ts'
 import { BINDS_LABEL } from '../../../../api/volumes/labels.ts'
 import type { WaitingFolderJson } from '../../../../api/volumes/waiting-folder.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
@@ -19,6 +21,7 @@ export async function comingDefaults(
   if (typeof level === 'number' && (level < OLDEST_LEVEL || level >= LEVELS.folderData)) return []
   const waiting = await managers.get<WaitingFolderJson[]>('/swarmd/waiting-folders')
   const stored = await managers.get<FolderJson[]>('/swarmd/backups/folders')
+  const routes = await managers.get<RouteJson[]>('/swarmd/routes')
   return [
     ...(typeof waiting === 'string'
       ? [`Could not list the services that will wait for a folder: ${waiting}`]
@@ -26,6 +29,7 @@ export async function comingDefaults(
     ...(typeof stored === 'string'
       ? [`Could not list the folders that backups will gain: ${stored}`]
       : gainedLines(stored.filter(({ ByDefault }) => ByDefault))),
+    ...(typeof routes === 'string' ? [`Could not list the limits that will act: ${routes}`] : limitLines(routes)),
   ].map(printable)
 }
 
@@ -51,6 +55,18 @@ function gainedLines(folders: readonly FolderJson[]): readonly string[] {
     'With the new features, backups include these folders:',
     ...folderLines(folders),
     `To leave out those of a service, ${labelAdvice(`${BACKUPS.binds.label}=false`)}`,
+  ]
+}
+
+function limitLines(routes: readonly RouteJson[]): readonly string[] {
+  const lines = routes.flatMap(({ Service, URL, ComingLimits }) =>
+    ComingLimits ? [`  ${Service}: ${URL} ${ComingLimits.join(' ')}`] : [],
+  )
+  if (lines.length === 0) return []
+  return [
+    "With the new features, these limits in Traefik's labels begin to act, and requests over them get 429:",
+    ...lines.sort(),
+    `To do without one, remove its middleware from the router. Behind a CDN or load balancer, set ${PROXY.trustedProxies.label} first, or all its visitors count as one client.`,
   ]
 }
 
