@@ -12,7 +12,7 @@ import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import type { AssignedTask } from '../api/worker-task.ts'
 import { CodedError } from '../lib/errors.ts'
-import type { ProxyDriver } from './proxy/proxy-program.ts'
+import type { ProxyAccess } from './proxy-driver.ts'
 import type { TaskCopies } from './written/task-copies.ts'
 
 /** A task's container as the engine shows it. Its state goes back only with a restart, which changes `startedAt`. */
@@ -287,9 +287,4 @@ export function preparationLost(message: string, cause?: unknown): CodedError {
 
 export function stepAborted(): CodedError {
   return new CodedError('STEP_ABORTED', 'the step was aborted')
-}
-
-export interface ProxyAccess extends ProxyDriver {
-  /** The status of the answer to a trial request (proxy/probe.ts). */
-  probe(request: { readonly host: string; readonly path: string }, signal: AbortSignal): Promise<number>
 }

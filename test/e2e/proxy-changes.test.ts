@@ -14,7 +14,7 @@ import { createLeafCertificate, publicKeyOf } from '../../src/lib/crypto/x509.ts
 import { newSerial } from '../../src/lib/net/x509-node.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate } from '../../src/manager/http/web-certificates.ts'
-import { PROGRAM_FOLDER } from '../../src/worker/haproxy/config.ts'
+import { PROGRAM_FOLDER } from '../../src/worker/haproxy/config-words.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { labelSites, type Services, WEB_ROOT } from '../support/label-sites.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'

@@ -107,7 +107,7 @@ t.test('the access log tells the service from its host', async (t) => {
   const entry = (name: string) =>
     accessEntry(parseLogLine(JSON.stringify({ ts: 1, duration: 0, status: 200, request: {}, service: name }))!)
   const { site } = await start(service('nas', NAS))
-  const [, logged = ''] = /\["service"\]="([^"]*)"/.exec(siteFile(site()).text) ?? []
+  const [, logged = ''] = /service\\x22:\\x22(.*?)\\x22/.exec(siteFile(site()).text) ?? []
   t.has(entry(logged), { Service: 'nas', External: 'box.lan' })
   t.notOk('External' in entry('web'))
 })

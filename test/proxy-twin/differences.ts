@@ -58,7 +58,7 @@ export const DIFFERENCES: readonly Difference[] = [
     title: 'compression',
     lines: [
       pattern`compress (?!text \|).* | client vary | Accept-Encoding | -`,
-      pattern`compress text | client transfer-encoding | - | chunked`,
+      pattern`compress text | client (transfer-encoding | - | chunked|etag | "a" | W/"a-gzip")`,
       pattern`compress image | client (content-encoding | gzip | -|content-length | - | 2200)`,
     ],
   },

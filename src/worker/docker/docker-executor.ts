@@ -16,12 +16,12 @@ import {
   type Executor,
   type MissingImage,
   type ObservedContainer,
-  type ProxyAccess,
   type ResolvedTask,
   type RestartFacts,
   type RestartObstacle,
   taskFailed,
 } from '../executor.ts'
+import type { ProxyAccess } from '../proxy-driver.ts'
 import type { MemoryWatch } from '../usage/memory-watch.ts'
 import { TaskCopies } from '../written/task-copies.ts'
 import { composeContainers } from './compose-containers.ts'

@@ -3,6 +3,9 @@
 import { X509Certificate } from 'node:crypto'
 import type { KeyPair, Site } from '../../api/http/site.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
+import { createKey, createRootCertificate } from '../../lib/crypto/x509.ts'
+import { newSerial, rootValidity } from '../../lib/net/x509-node.ts'
+import { SystemRandom } from '../../lib/random.ts'
 import { otherNames } from '../proxy/certificate-names.ts'
 import { digestOf } from './transports.ts'
 
@@ -43,6 +46,13 @@ export function certificateEntries(sites: readonly Site[]): readonly Certificate
       ...hosts.filter((host) => host.startsWith('*')).map((wildcard) => entryOf([wildcard, ...exceptions(wildcard)])),
     ]
   })
+}
+
+/** A certificate that no client gets. Without any, HAProxy would warn at each start that all HTTPS will fail. */
+export function placeholderPem(nowMs: number): string {
+  const keyPem = createKey()
+  const serial = newSerial(new SystemRandom())
+  return `${createRootCertificate({ keyPem, commonName: 'placeholder', serial, ...rootValidity(nowMs) })}\n${keyPem}`
 }
 
 const keyTypes = new WeakMap<KeyPair, string | undefined>()

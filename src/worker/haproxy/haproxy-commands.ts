@@ -4,12 +4,13 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { addAbortSignal } from 'node:stream'
 import { CodedError } from '../../lib/errors.ts'
-import type { ProxyFolders } from '../proxy/proxy-program.ts'
+import { type ProxyFolders, TABLE_FOLDER } from '../proxy/proxy-program.ts'
 import { SOCKET_TIMEOUT_MS, withSocket } from '../proxy/proxy-sockets.ts'
 import type { CertificateEntry } from './certificates.ts'
-import { ADMIN_SOCKET, CERTIFICATE_LIST, PROGRAM_FOLDER } from './config.ts'
+import { ADMIN_SOCKET, CERTIFICATE_LIST, PROGRAM_FOLDER, VERSION_MAP } from './config-words.ts'
 
 export const MASTER_SOCKET = 'master.sock'
+export const PLACEHOLDER_FILE = 'placeholder.pem'
 
 const LIST = `${PROGRAM_FOLDER}/${CERTIFICATE_LIST}`
 /** The list of 100,000 certificates has less. */
@@ -20,7 +21,11 @@ export function certificatePath(id: string): string {
   return `certificates/${id}.pem`
 }
 
-export function listLine({ id, names }: CertificateEntry): string {
+export function listText(entries: readonly CertificateEntry[]): string {
+  return [`${TABLE_FOLDER}/${PLACEHOLDER_FILE} placeholder.invalid`, ...entries.map(listLine), ''].join('\n')
+}
+
+function listLine({ id, names }: CertificateEntry): string {
   return `${PROGRAM_FOLDER}/${certificatePath(id)} ${names.join(' ')}`
 }
 
@@ -37,6 +42,14 @@ export class HaproxyCommands {
     if (answer.startsWith('Success=1')) return
     if (!answer.startsWith('Success=0')) throw new Error('HAProxy has not finished its reload')
     throw new CodedError('PROXY_REFUSED', (/^\[ALERT\].*/m.exec(answer)?.[0] ?? answer).slice(0, MAX_ERROR))
+  }
+
+  /** Ends all shortcuts, which rest on the table as it was. */
+  async setTableVersion(version: number, signal: AbortSignal): Promise<void> {
+    const map = `${PROGRAM_FOLDER}/${VERSION_MAP}`
+    const answer = await this.#ask(ADMIN_SOCKET, `set map ${map} table ${version}; show map ${map}`, signal)
+    if (!answer.endsWith(` table ${version}`))
+      throw new Error(`HAProxy has not taken the new table: ${answer.slice(0, MAX_ERROR)}`)
   }
 
   async version(signal: AbortSignal): Promise<string> {

@@ -1,17 +1,19 @@
 // Loads a set of sites into one HAProxy. Routes go into the table, and certificates through a socket. It reloads only if a route needs a
 // transport that it lacks, or if its listeners or scripts have changed.
 
-import { appendFileSync, existsSync } from 'node:fs'
+import { appendFileSync, existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DEFAULT_PROXY_SETTINGS, type ProxySettings } from '../../api/http/proxy-settings.ts'
 import type { Site } from '../../api/http/site.ts'
 import { inSlices, type Steps } from '../../lib/async/slices.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import type { Frame, ProxyDriver, ProxyFolders, ProxyVersion } from '../proxy/proxy-program.ts'
+import type { ProxyFolders } from '../proxy/proxy-program.ts'
 import { hostKey, put, TableFolder, textIn } from '../proxy/table-folder.ts'
+import type { Frame, ProxyDriver, ProxyVersion } from '../proxy-driver.ts'
 import { type CertificateEntry, certificateEntries } from './certificates.ts'
-import { CERTIFICATE_LIST, configFiles, PROGRAM } from './config.ts'
-import { certificatePath, HaproxyCommands, listLine } from './haproxy-commands.ts'
+import { configFiles } from './config.ts'
+import { CERTIFICATE_LIST, PROGRAM } from './config-words.ts'
+import { certificatePath, HaproxyCommands, listText } from './haproxy-commands.ts'
 import { proxyScripts } from './scripts.ts'
 import { frameFile, type SiteFile, siteFile } from './site-table.ts'
 import { digestOf, type Transport, USUAL_TRANSPORTS } from './transports.ts'
@@ -78,6 +80,7 @@ export class HaproxyDriver implements ProxyDriver {
     }
     this.#inUse = undefined
     await this.#writeRoutes(files, frame)
+    await this.#commands.setTableVersion(statSync(join(this.#folders.table, CHANGES_FILE)).size, signal)
     this.#inUse = needed
     const refused = entries.find(({ id }) => this.#refused.has(id))
     return refused && `HAProxy refuses the certificate of ${refused.names[0]}: ${this.#refused.get(refused.id)}`
@@ -115,17 +118,16 @@ export class HaproxyDriver implements ProxyDriver {
     return entries.filter(({ id }) => !refused.has(id))
   }
 
-  #programFiles(transports: readonly Transport[], { proxyProtocolFrom }: ProxySettings): ReadonlyMap<string, string> {
+  #programFiles(transports: readonly Transport[], settings: ProxySettings): ReadonlyMap<string, string> {
     return new Map([
       ...this.#scripts,
-      ...configFiles({ transports, proxyProtocolFrom, hasIpv6: existsSync('/proc/net/if_inet6') }),
+      ...configFiles({ ...settings, transports, hasIpv6: existsSync('/proc/net/if_inet6') }),
     ])
   }
 
   #writeProgram(program: ReadonlyMap<string, string>, served: readonly CertificateEntry[]): Promise<void> {
     const pems = served.map(({ id, pem }) => [certificatePath(id), pem] as const)
-    const list = served.map((entry) => `${listLine(entry)}\n`).join('')
-    return this.#program.write(new Map([...pems, [CERTIFICATE_LIST, list], ...program]))
+    return this.#program.write(new Map([...pems, [CERTIFICATE_LIST, listText(served)], ...program]))
   }
 
   async #writeRoutes(files: ReadonlyMap<string, SiteFile>, frame: Frame): Promise<void> {

@@ -5,16 +5,25 @@ import { join } from 'node:path'
 import { PROXY_FOLDER } from '../../api/http/site.ts'
 import type { ProxyProgram } from '../proxy/proxy-program.ts'
 import { put } from '../proxy/table-folder.ts'
-import { BCRYPT_SOCKET, CONFIG_FILE, PROGRAM, PROGRAM_FOLDER } from './config.ts'
-import { MASTER_SOCKET } from './haproxy-commands.ts'
+import { placeholderPem } from './certificates.ts'
+import { CONFIG_FILE, LOG_DESCRIPTOR } from './config.ts'
+import { BCRYPT_SOCKET, PROGRAM, PROGRAM_FOLDER } from './config-words.ts'
+import { MASTER_SOCKET, PLACEHOLDER_FILE } from './haproxy-commands.ts'
 import { CHANGES_FILE, HaproxyDriver, ROUTES } from './haproxy-driver.ts'
 
-const START = `while :; do perl ${PROGRAM_FOLDER}/bcrypt.pl ${PROXY_FOLDER}/${BCRYPT_SOCKET}; sleep 1; done &
+/** The image gives this folder to its user, and the volume takes that over. */
+const LOG_FOLDER = '/var/lib/haproxy'
+const LOG_PIPE = `${PROXY_FOLDER}/access-log`
+
+const START = `rm -f ${LOG_PIPE} && mkfifo ${LOG_PIPE} && exec ${LOG_DESCRIPTOR}<>${LOG_PIPE} || exit
+perl -v >/dev/null || exit
+keep() { while :; do perl "$@"; sleep 1; done; }
+keep ${PROGRAM_FOLDER}/access-log.pl ${LOG_PIPE} ${LOG_FOLDER} &
+keep ${PROGRAM_FOLDER}/bcrypt.pl ${PROXY_FOLDER}/${BCRYPT_SOCKET} &
 exec haproxy -W -db -S ${PROXY_FOLDER}/${MASTER_SOCKET} -f ${PROGRAM_FOLDER}/${CONFIG_FILE}`
 
 export const HAPROXY: ProxyProgram = {
-  // The image gives this folder to its user, and the volume takes that over.
-  logFolder: '/var/lib/haproxy',
+  logFolder: LOG_FOLDER,
   containerSpec: ({ Sysctls, CapabilityAdd = [], ...spec }) => ({
     ...spec,
     Command: ['sh', '-c', START],
@@ -31,6 +40,7 @@ export const HAPROXY: ProxyProgram = {
       chmodSync(folder, 0o755)
     }
     put(table, CHANGES_FILE, '')
+    put(table, PLACEHOLDER_FILE, placeholderPem(clock.wallMs()))
     await new HaproxyDriver(folders, clock).prepare()
   },
   driver: ({ folders, clock }) => new HaproxyDriver(folders, clock),

@@ -14,8 +14,9 @@ import {
 } from '../../api/networks/backend-address.ts'
 import { HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import type { Peer } from '../../api/routes/route.ts'
-import type { Frame } from '../proxy/proxy-program.ts'
 import { answersChallenges, type RequestTest, routeTests, servedRoutes } from '../proxy/route-rules.ts'
+import type { Frame } from '../proxy-driver.ts'
+import { SHORTCUT_HEADERS } from './config-shortcut.ts'
 import { type LuaValue, luaFile } from './lua-value.ts'
 import { pcreOf } from './pcre.ts'
 import { rangesData, stepsData } from './step-data.ts'
@@ -41,9 +42,13 @@ export function siteFile(site: Site): SiteFile {
     ...(!serviceId && { name: new URL(origin).hostname, isOutside: true }),
     origin,
   })
-  const backendData = (backend: Backend, sticky: string | undefined): LuaValue => ({
+  const backendData = (backend: Backend, route: string, sticky: string | undefined): LuaValue => ({
     ...target(backend),
-    service: backend.external ? `${backend.service} ${backend.external}` : backend.service,
+    // fields of the access log, each after a comma
+    logged: JSON.stringify({
+      route,
+      service: backend.external ? `${backend.service} ${backend.external}` : backend.service,
+    }).replace(/^\{(.*)\}$/, ',$1'),
     compresses: backend.compress ?? true,
     hidesHost: backend.hidesHost,
     outsideHost: backend.external && ownHost(backend.external, backend),
@@ -55,10 +60,9 @@ export function siteFile(site: Site): SiteFile {
     // Both must be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.
     const sticky = backend.sticky ?? canary?.backend.sticky
     return {
-      url,
       steps: stepsData(route, peer),
-      backend: backendData(backend, sticky),
-      canary: canary && { percent: canary.percent, backend: backendData(canary.backend, sticky && STICKY_COOKIE) },
+      backend: backendData(backend, url, sticky),
+      canary: canary && { percent: canary.percent, backend: backendData(canary.backend, url, sticky && STICKY_COOKIE) },
     }
   }
   const rulesFor = (scheme: SiteRoute['scheme']): LuaValue => {
@@ -74,14 +78,14 @@ export function siteFile(site: Site): SiteFile {
 }
 
 export function frameFile({ thumbprint, settings }: Frame): string {
-  const { trustedProxies, clientHeader, logsAccess } = settings
+  const { trustedProxies, clientHeader } = settings
   return luaFile({
     thumbprint: thumbprint || undefined,
     // A CDN or load balancer may redirect the ACME server to HTTPS.
     answersChallengesOnHttps: hasUpstreamProxy(settings),
     trustedProxies: trustedProxies.length > 0 ? rangesData(trustedProxies) : undefined,
     clientHeader: clientHeader.toLowerCase(),
-    logsAccess,
+    shortcutHeaders: SHORTCUT_HEADERS,
     names: {
       suffix: BACKEND_SUFFIX,
       held: HELD_PREFIX,

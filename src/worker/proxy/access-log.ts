@@ -12,6 +12,12 @@ export interface LoggedRequest
   readonly duration: number
   readonly status: number
   readonly size: unknown
+  /** how the request has ended, in HAProxy's two letters; `--` is the usual end */
+  readonly ending?: unknown
+  /** the bytes that HAProxy has got of the answer, with its header */
+  readonly sent?: unknown
+  /** the length of that header as text, and the number of its lines */
+  readonly head?: unknown
   /** the host outside the cluster that the service stood for */
   readonly external?: string | undefined
   readonly request: Partial<Record<'client_ip' | 'method' | 'host' | 'uri' | 'proto', unknown>>
@@ -19,15 +25,25 @@ export interface LoggedRequest
 
 const MAX_TEXT = 2_048
 const MAX_SECONDS = 1e11
+/** what HAProxy counts for a usual status line */
+const STATUS_LINE_BYTES = 35
 
 /** Parses a line of the access log. Returns undefined for an incomplete line, which a full disk can cause. */
 export function parseLogLine(line: string): LoggedRequest | undefined {
-  const logged = tryJson(line) as LoggedRequest | undefined
+  const parsed = tryJson(line) as LoggedRequest | undefined
+  const logged = parsed?.ending === '--' ? parsed : parsed && withTrueStatus(parsed)
   const isWhole = logged?.request && [logged.ts, logged.duration, logged.status].every(isAmount)
   if (!isWhole) return undefined
   if (typeof logged.service !== 'string' || !logged.service.includes(' ')) return logged
   const [service, external] = logged.service.split(' ')
   return { ...logged, service, external }
+}
+
+/** HAProxy logs -1 or 400 if the client has left before an answer, and 503 for a failed connection, whose client gets 502. */
+function withTrueStatus(logged: LoggedRequest): LoggedRequest {
+  const ending = textOf(logged.ending)
+  if (/^C[RQCH]/.test(ending)) return { ...logged, status: 0 }
+  return /^[Ss]C/.test(ending) ? { ...logged, status: 502 } : logged
 }
 
 export function statusOf({ status }: LoggedRequest): number {
@@ -44,7 +60,7 @@ export function accessEntry(logged: LoggedRequest): AccessEntry {
     URI: textOf(request.uri),
     Protocol: textOf(request.proto),
     Status: statusOf(logged),
-    Bytes: isAmount(logged.size) ? logged.size : 0,
+    Bytes: bodyBytes(logged),
     DurationMs: Math.round(logged.duration * 1e6) / 1e3,
     Route: textOf(logged.route),
     Service: textOf(logged.service),
@@ -53,6 +69,16 @@ export function accessEntry(logged: LoggedRequest): AccessEntry {
     UserAgent: textOf(logged.agent),
     Referer: textOf(logged.referer),
   }
+}
+
+/** Before compression. For a body without a length, or one that broke off, the count may be wrong by some bytes. */
+function bodyBytes({ size, ending, sent, head, status, request }: LoggedRequest): number {
+  if (typeof size !== 'string') return isAmount(size) ? size : 0
+  if (request.method === 'HEAD' || status === 304 || !isAmount(sent)) return 0
+  const [headBytes = 0, lineCount = 0] = textOf(head).split(' ').map(Number)
+  const counted = Math.max(0, sent - STATUS_LINE_BYTES - (headBytes - 4 * lineCount - 2)) || 0
+  const length = /^\d+$/.test(size) ? Number(size) : Infinity
+  return length < Infinity && !/^.D/.test(textOf(ending)) ? length : Math.min(length, counted)
 }
 
 function isAmount(value: unknown): value is number {

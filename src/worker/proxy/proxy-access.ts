@@ -3,9 +3,9 @@
 import { chown, mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Clock } from '../../lib/time/clock.ts'
-import type { ProxyAccess } from '../executor.ts'
+import type { ProxyAccess, ProxyDriver } from '../proxy-driver.ts'
 import { PROBE_SOCKET } from './probe.ts'
-import type { ProxyContainer, ProxyDriver, ProxyFolders, ProxyProgram } from './proxy-program.ts'
+import type { ProxyContainer, ProxyFolders, ProxyProgram } from './proxy-program.ts'
 import { exchange } from './proxy-sockets.ts'
 
 /** @param own the folder of the task's files */

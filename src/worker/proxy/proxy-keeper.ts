@@ -9,9 +9,9 @@ import { untilAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { type ProxyAccess, stepAborted, taskFailed } from '../executor.ts'
+import { stepAborted, taskFailed } from '../executor.ts'
+import type { Frame, ProxyAccess, ProxyVersion } from '../proxy-driver.ts'
 import { probesFor, withProbeSites } from './probe.ts'
-import type { Frame, ProxyVersion } from './proxy-program.ts'
 import type { StoredSites } from './stored-sites.ts'
 
 export interface ProxyKeeperOptions {

@@ -1,16 +1,9 @@
 // What the worker needs of the program in a proxy's container.
 
-import type { ProxySettings } from '../../api/http/proxy-settings.ts'
-import type { Site } from '../../api/http/site.ts'
-import type { ContainerSpec, ProxyReport } from '../../api/spec.ts'
+import type { ContainerSpec } from '../../api/spec.ts'
 import type { Log } from '../../lib/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-
-/** The parts of a proxy's configuration that belong to no site: the thumbprint of the ACME account's key, and the proxy's settings. */
-export interface Frame {
-  readonly thumbprint: string
-  readonly settings: ProxySettings
-}
+import type { ProxyDriver } from '../proxy-driver.ts'
 
 /** Folders of this machine, in memory, that belong to one proxy's task. */
 export interface ProxyFolders {
@@ -30,19 +23,6 @@ export interface ProxyContainer {
   readonly sandbox: () => Promise<string>
   readonly clock: Clock
   readonly log: Log
-}
-
-export type ProxyVersion = Pick<ProxyReport, 'HAProxy' | 'GoVersion'>
-
-/** Drives one running proxy. A new swarmd makes a new driver for a proxy that an earlier one has loaded. */
-export interface ProxyDriver {
-  /**
-   * Makes the proxy serve these sites. Calls must not overlap.
-   * @returns what the proxy has refused while it serves the rest, as text for users
-   * @throws {CodedError} PROXY_REFUSED with the program's reason; any other error while it does not answer
-   */
-  apply(sites: readonly Site[], frame: Frame, signal: AbortSignal): Promise<string | undefined>
-  version(signal: AbortSignal): Promise<ProxyVersion>
 }
 
 export interface ProxyProgram {

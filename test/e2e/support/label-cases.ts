@@ -13,7 +13,7 @@ export interface LabelCase {
 }
 
 /** All have the password "open": `openssl passwd -apr1`, `openssl passwd -1`, `htpasswd -s`. */
-export const WEAK_USERS =
+const WEAK_USERS =
   'bob:$apr1$abcdefgh$M6iygawm05mFb0y4lNi270,cy:$1$xy$yNBVSrppYQMfF7TaRgu0I0,di:{SHA}X8fji//gDKRq3YkUVGSi6vdZ1cI='
 
 export const login = (credentials: string, more: object = {}): Asked => ({

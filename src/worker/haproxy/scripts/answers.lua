@@ -1,5 +1,7 @@
 -- The proxy's own answers, and the changes that a route makes to the headers of any answer.
 
+local logs = require('logs')
+
 local answers = {}
 
 -- `headers` has a list of values for each name.
@@ -62,7 +64,11 @@ function answers.send(request, answer)
     headers[edit.name] = values
   end
   txn:unset_var('txn.edits')
-  request.answer = answer
+  txn:set_var('txn.length', #answer.body)
+  if answer.cause then
+    local service = logs.service_in(txn:get_var('txn.route'))
+    logs.warn(answer.status, request.method .. ' ' .. request.host .. request.uri, service, answer.cause)
+  end
   txn:done(answer)
 end
 

@@ -2,17 +2,13 @@
 
 local addresses = require('addresses')
 local answers = require('answers')
-local now_ms = require('clock')
 local routes = require('routes')
 local tasks = require('tasks')
 
 local forward = {}
 
--- A request fails if the task closes an idle connection just as the proxy reuses it. By default, Starman waits 1 s, gunicorn 2 s, and
--- Node.js, Apache and uvicorn 5 s. HAProxy has no such time, so each period has its own pool.
-local POOL_US = 750000
 local SAFE = { GET = true, HEAD = true, OPTIONS = true, TRACE = true }
-local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address' }
+local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address', 'logged' }
 
 local function cookie_of(request, backend)
   return backend.cookie and request.txn.f:req_cook(backend.cookie)
@@ -56,12 +52,11 @@ local function no_task(target, has_addresses)
   return answers.failure(503, 'the service has no running task')
 end
 
-local function aim(request, target, address, variant, start_us)
+local function aim(request, target, address, variant)
   local txn = request.txn
   request.address = address
   txn:set_var('txn.address', address)
   txn:set_var('txn.port', target.port)
-  txn:set_var('txn.pool', request.sni and start_us // POOL_US .. request.sni or start_us // POOL_US)
   if request.sni then txn:set_var('txn.sni', request.sni) end
   if target.timeoutMs then txn:set_var('txn.timeout', target.timeoutMs) end
   txn:set_var('txn.backend', target.transport .. variant)
@@ -81,6 +76,7 @@ end
 function forward.start(request)
   local txn, backend = request.txn, backend_of(request)
   request.target = backend
+  if request.rule.canary then txn:set_var('txn.route', backend.logged) end
   local address, has_addresses = choose(request, backend), nil
   if not address then address, has_addresses = tasks.await(backend, request.frame.names) end
   if not address then return no_task(backend, has_addresses) end
@@ -90,7 +86,7 @@ function forward.start(request)
   local host = request.task_host or backend.hidesHost and (backend.outsideHost or addresses.with_port(address, backend.port))
   if host then txn.http:req_set_header('host', host) end
   if backend.tlsName then request.sni = backend.tlsName ~= '' and backend.tlsName or routes.bare_host(request):gsub('%.$', '') end
-  if backend.namesClient then txn:set_var('txn.client', request.client) end
+  if backend.namesClient then txn:set_var('txn.source', request.client) end
   if backend.cookie then txn:set_var('txn.edits', true) end
   if request.pages then
     -- Only there do the proxy's own failures become answers that a page can replace.
@@ -99,14 +95,14 @@ function forward.start(request)
     -- If a reused connection breaks and HAProxy lacks a copy of the request, it hangs up on the client, and a browser sends it again.
     txn:set_var('txn.server', 'fresh')
   end
-  local variant = backend.compresses and has['accept-encoding'] and '-gzip' or request.counts_body and '-counted' or ''
-  aim(request, backend, address, variant, txn.f:date(0, 'us'))
+  local variant = (backend.compresses and has['accept-encoding'] and '-gzip' or '') .. (request.counts_body and '-counted' or '')
+  aim(request, backend, address, variant)
 end
 
 function forward.order_text(fields)
   local words = {}
   for at, name in ipairs(ORDER) do words[at] = tostring(fields[name] or '') end
-  return table.concat(words, ' ')
+  return table.concat(words, '\n')
 end
 
 -- Notes what has become of the first attempt.
@@ -123,12 +119,15 @@ end
 
 function forward.relay(request)
   local txn, target, at = request.txn, {}, 0
-  for word in (txn:get_var('txn.order') .. ' '):gmatch('(.-) ') do
+  for word in (txn:get_var('txn.order') .. '\n'):gmatch('(.-)\n') do
     at = at + 1
-    target[ORDER[at]] = word ~= '' and (math.tointeger(word) or word) or nil
+    target[ORDER[at]] = word ~= '' and word or nil
   end
-  request.is_relayed, request.target, request.sni, request.address = true, target, target.sni, target.address
+  target.timeoutMs = tonumber(target.timeoutMs)
+  request.target, request.sni, request.address = target, target.sni, target.address
   request.method, request.host, request.uri = txn.f:method(), txn.f:req_fhdr('host') or '', txn.f:pathq() or ''
+  txn:set_var('txn.route', target.logged or '')
+  txn:set_var('txn.request', request.method .. ' ' .. request.host .. request.uri)
   request.is_repeatable = SAFE[request.method] and txn.f:req_body_size() == 0
   local phase = target.phase
   if phase == 'lost' then
@@ -147,18 +146,12 @@ function forward.relay(request)
   elseif not SAFE[request.method] then
     txn:set_var('txn.server', 'fresh')
   end
-  aim(request, target, address, '', math.tointeger(now_ms() // 1 * 1000))
-end
-
--- The address that has answered; nil if none was reached.
-function forward.served(txn, request)
-  if txn.f:txn_conn_retries() == 0 and not request.pages then return request.address or nil end
-  return txn:get_var('txn.relayed')
+  aim(request, target, address, '')
 end
 
 function forward.edit(request)
   local txn, backend = request.txn, request.target
-  local address = backend and backend.cookie and forward.served(txn, request)
+  local address = backend and backend.cookie and txn:get_var('txn.address')
   local mark = address and mark_of(request, backend, address)
   if mark and mark ~= request.cookie then
     local attributes = request.cookie_attributes or request.scheme == 'https' and 'Path=/; Secure; SameSite=None' or 'Path=/'

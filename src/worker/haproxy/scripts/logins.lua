@@ -1,6 +1,7 @@
 -- The steps that let a client in by its password, or by the word of an auth server.
 
 local answers = require('answers')
+local logs = require('logs')
 local paths = require('paths')
 local peers = require('peers')
 local requests = require('requests')
@@ -62,7 +63,7 @@ function logins.basic(request, step)
   if status ~= 204 or not user then
     return answers.text(401, 'Unauthorized', { ['www-authenticate'] = { 'Basic realm="' .. (step.realm or 'restricted') .. '"' } })
   end
-  request.user = name
+  request.txn:set_var('txn.user', logs.escaped(name))
   if step.removes then requests.set(request, 'authorization') end
   if step.userHeader then requests.set(request, step.userHeader, name) end
 end

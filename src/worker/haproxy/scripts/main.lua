@@ -1,10 +1,11 @@
 -- What the configuration (config.ts) calls. Each of HAProxy's threads has its own copy of these modules.
 
-local access_log = require('access-log')
 local answers = require('answers')
 local forward = require('forward')
+local logs = require('logs')
 local requests = require('requests')
 local routes = require('routes')
+local shortcuts = require('shortcuts')
 local steps = require('steps')
 
 collectgarbage('generational')
@@ -36,12 +37,15 @@ local function new_state(txn)
 end
 
 local function known_state(txn)
+  if not txn:get_priv() then txn:set_priv(shortcuts.state(txn)) end
   return txn:get_priv()
 end
 
 action('route', 'http-req', new_state, function(request)
   request.frame = routes.frame()
-  return requests.read(request) or routes.find(request) or steps.run(request, 1)
+  local answer = requests.read(request) or routes.find(request) or steps.run(request, 1)
+  if request.address then shortcuts.add(request) end
+  return answer
 end)
 action('resume', 'http-req', known_state, steps.resume)
 action('replace', 'http-res', known_state, steps.replace)
@@ -52,21 +56,16 @@ action('relay', 'http-req', new_state, function(request)
 end)
 
 core.register_fetches('judge', function(txn)
-  forward.judge(txn, txn:get_priv())
+  forward.judge(txn, known_state(txn))
   return 'any'
 end)
 
 core.register_fetches('order', function(txn)
-  return forward.order(txn, txn:get_priv())
+  return forward.order(txn, known_state(txn))
 end)
 
-core.register_fetches('finish', function(txn)
-  stop_counting()
-  local request = txn:get_priv()
-  if request then xpcall(access_log.finish, report, txn, request) end
-  return ''
-end)
+core.register_converters('warn', logs.warn_of_ending)
 
-core.register_filter('body', require('body-filter'), function(class)
+core.register_filter('count', require('body-filter'), function(class)
   return class
 end)

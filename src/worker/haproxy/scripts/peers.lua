@@ -8,7 +8,7 @@ local peers = {}
 
 local SOCKETS = 'unix@/run/swarmctl/'
 -- An answer of the proxy must fit into one of HAProxy's buffers.
-local MAX_ANSWER = 76 * 1024
+local MAX_ANSWER = 68 * 1024
 local TIMEOUT_SECONDS = 45
 local HOP_HEADERS = { 'connection', 'keep-alive', 'transfer-encoding', 'content-length', 'upgrade', 'expect', 'te', 'trailer' }
 

@@ -85,6 +85,11 @@ function requests.url(request)
   return request.scheme .. '://' .. request.host .. request.path .. request.query
 end
 
+-- The port that the client has named.
+function requests.port(request)
+  return request.host:match(':(%d+)$') or request.scheme == 'https' and '443' or '80'
+end
+
 function requests.client_digits(request)
   request.digits = request.digits or addresses.digits(request.client)
   return request.digits
@@ -101,6 +106,7 @@ local function read_front(request, frame)
     local address = #named - at < MAX_ENTRIES and #named[at] < 100 and addresses.of_entry(named[at])
     if not address or not addresses.within(addresses.digits(address), frame.trustedProxies) then
       request.client, request.digits = address or UNKNOWN, nil
+      request.txn:set_var('txn.client', request.client)
       return
     end
   end
@@ -130,9 +136,9 @@ end
 -- All fields that a usual request gets, so that the table need not grow.
 function requests.new()
   return {
-    txn = false, frame = false, names = false, start_us = 0, method = '', version = '', host = '', uri = '', path = '', query = '',
-    is_secure = false, scheme = '', client = '', name = false, rule = false, target = false, address = false, agent = false,
-    referer = false, is_repeatable = false,
+    txn = false, frame = false, names = false, method = '', version = '', host = '', uri = '', path = '', query = '',
+    is_secure = false, scheme = '', client = '', name = false, rule = false, target = false, address = false,
+    is_repeatable = false,
   }
 end
 
@@ -142,27 +148,26 @@ function requests.read(request)
   local f, http = txn.f, txn.http
   local uri, host = f:pathq() or '', f:req_fhdr('host') or ''
   local names = names_of(f:req_hdr_names(':') or '', frame)
-  request.start_us, request.method, request.version = f:date(0, 'us'), f:method(), f:req_ver()
+  request.method, request.version = f:method(), f:req_ver()
   request.host, request.uri, request.names = host, uri, names
   request.path, request.query = uri:match('^([^?]*)(.*)')
   request.is_secure = f:ssl_fc()
   request.scheme = request.is_secure and 'https' or 'http'
   request.client = f:src() or UNKNOWN
-  request.is_probe = request.client == UNKNOWN and f:so_name() == 'probe' or nil
+  if request.client == UNKNOWN and f:so_name() == 'probe' then txn:set_loglevel(-1) end
   if not names or not names.has.host or uri:find('[%c #]') or request.method == 'CONNECT' then return answers.bad_request() end
   if uri == '' and request.method == 'OPTIONS' then return { status = 200, body = '', headers = {} } end
   if uri:byte() ~= 47 then return answers.bad_request() end
   if request.path:find('%', 1, true) and request.path:gsub('%%%x%x', ''):find('%', 1, true) then return answers.bad_request() end
 
   local has = names.has
-  request.agent, request.referer = has['user-agent'] and f:req_fhdr('user-agent', 1), has.referer and f:req_fhdr('referer', 1)
   if frame.trustedProxies and addresses.within(requests.client_digits(request), frame.trustedProxies) then read_front(request, frame) end
   if has.connection or has.upgrade or has.te then remove_hop_headers(request) end
   for _, name in ipairs(names.removed) do http:req_del_header(name) end
   local client, scheme = request.client, request.scheme
   http:req_add_header('x-forwarded-for', client)
   http:req_add_header('x-forwarded-host', host)
-  http:req_add_header('x-forwarded-port', host:match(':(%d+)$') or (scheme == 'https' and '443' or '80'))
+  http:req_add_header('x-forwarded-port', requests.port(request))
   http:req_add_header('x-forwarded-proto', scheme)
   http:req_add_header('x-real-ip', client)
   if frame.clientHeader ~= 'x-forwarded-for' then http:req_set_header(frame.clientHeader, client) end

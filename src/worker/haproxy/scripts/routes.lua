@@ -13,7 +13,7 @@ local EVERY_HOST = '+'
 local MAX_KEPT_HOSTS = 10000
 
 local changes = assert(io.open(TABLE .. 'changes'))
-local change_count, frame
+local frame
 -- by their file's name; false if there is no such file
 local sites, site_count
 
@@ -29,8 +29,8 @@ end
 
 -- What belongs to no site. Call this first for each request.
 function routes.frame()
-  local count = changes:seek('end')
-  if count ~= change_count then change_count, frame, sites, site_count = count, read('frame'), {}, 0 end
+  if changes:read('a') ~= '' then frame = nil end
+  if not frame then frame, sites, site_count = read('frame'), {}, 0 end
   return frame
 end
 
@@ -102,6 +102,7 @@ local function verdict(request, rule)
     if not is_below and path ~= wanted then return 'skip' end
   end
   if not rule.readings then return 'take' end
+  request.has_met_conditions = true
   local count = 0
   for _, tests in ipairs(rule.readings) do
     if passes_all(request, tests) then count = count + 1 end
@@ -120,18 +121,32 @@ local function try(request, key, scheme)
     if result == 'refuse' then return true, answers.bad_request() end
     if result == 'take' then
       request.rule = rule
+      if rule.backend then request.txn:set_var('txn.route', rule.backend.logged) end
       return true
     end
   end
   return false
 end
 
+local function wildcard_of(name)
+  return name and name:find('.', 1, true) and name:gsub('^[^.]*', '+') or nil
+end
+
 local function try_hosts(request, scheme)
-  local name = request.name
-  local decides, answer = try(request, name, scheme)
-  if not decides then decides, answer = try(request, name and name:find('.', 1, true) and name:gsub('^[^.]*', '+'), scheme) end
+  local decides, answer = try(request, request.name, scheme)
+  if not decides then decides, answer = try(request, wildcard_of(request.name), scheme) end
   if not decides then decides, answer = try(request, EVERY_HOST, scheme) end
   return decides, answer
+end
+
+-- All rules that a request with this scheme and host could meet.
+function routes.rules_for(request)
+  local all = {}
+  for _, key in pairs({ request.name, wildcard_of(request.name), EVERY_HOST }) do
+    local rules = site_of(key) and site_of(key)[request.scheme].rules or {}
+    table.move(rules, 1, #rules, #all + 1, all)
+  end
+  return all
 end
 
 -- Answers an HTTP-01 challenge (RFC 8555 §8.3) with any token. That is safe, since only the owner of the account's key can use the answer.

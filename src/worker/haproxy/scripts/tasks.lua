@@ -3,7 +3,6 @@
 
 local addresses = require('addresses')
 local dns = require('dns')
-local now_ms = require('clock')
 
 local tasks = {}
 
@@ -19,11 +18,18 @@ local WAIT_MS = 5000
 local kept = {}
 local is_told, is_watching, is_used = false, false, false
 
+local listener
+
+local function now_ms()
+  local now = core.now()
+  return now.sec * 1000 + now.usec / 1000
+end
+
 local function is_stopping()
   return core.get_info().Stopping == 1
 end
 
--- Ends after a minute without a request, and when the process should end, which an open connection would prevent.
+-- Ends after a minute without a question for it, and when the process should end, which an open connection would prevent.
 local function watch(names)
   local socket = dns.connect(names.changeWaitMs + ANSWER_MS)
   local state, used_ms = 0, now_ms()
@@ -34,10 +40,12 @@ local function watch(names)
     if is_used then is_used, used_ms = false, now_ms() end
     if number ~= state then
       kept, state, is_told = {}, number, true
+      listener()
       core.msleep(KEEP_MS)
     end
   end
   is_told = false
+  listener()
   if socket then socket:close() end
   core.msleep(1000)
   is_watching = false
@@ -55,6 +63,17 @@ local function look_up(name, is_outside)
   return table.move(more, 1, #more, #(found or {}) + 1, found or {})
 end
 
+-- `call` runs when a result of `until_told` may no longer be true.
+function tasks.on_change(call)
+  listener = call
+end
+
+-- The addresses, if they are known and a change would be told.
+function tasks.until_told(target)
+  local known = is_told and not target.isOutside and kept[target.name]
+  return known and known[1] and known
+end
+
 function tasks.addresses(target, names)
   is_used = true
   if not is_watching then
@@ -63,7 +82,7 @@ function tasks.addresses(target, names)
   end
   local store, name = kept, target.name
   local known = store[name]
-  if known and known[1] and is_told and not target.isOutside then return known end
+  if tasks.until_told(target) then return known end
   local at_ms = now_ms()
   if known and at_ms < known.until_ms then return known end
   local found = look_up(name, target.isOutside)

@@ -1,0 +1,29 @@
+// The names and phrases that the sections of HAProxy's configuration share.
+
+import { PROXY_FOLDER } from '../../api/http/site.ts'
+import { TABLE_FOLDER } from '../proxy/proxy-program.ts'
+
+/** The folder of the configuration and of the files that it names, within the table. */
+export const PROGRAM = 'program'
+export const PROGRAM_FOLDER = `${TABLE_FOLDER}/${PROGRAM}`
+export const CERTIFICATE_LIST = 'certificates.list'
+export const ADMIN_SOCKET = 'admin.sock'
+export const BCRYPT_SOCKET = 'bcrypt.sock'
+/** A map with the one key `table`, whose value the worker raises after each change of the table. */
+export const VERSION_MAP = 'version.map'
+
+/** HAProxy has no value for "no limit" that a single request can take on. */
+export const FOREVER = '24d'
+
+export function socket(name: string): string {
+  return `unix@${PROXY_FOLDER}/${name}`
+}
+
+/** The condition that the request has this variable. */
+export function found(name: string): string {
+  return `{ var(txn.${name}) -m found }`
+}
+
+export function lines(all: readonly string[]): string {
+  return all.join('\n  ')
+}
