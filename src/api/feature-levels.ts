@@ -48,6 +48,8 @@ export const LEVELS = {
   routeLimits: 18,
   /** A leader of 0.9.0 would end an encryption that no label asks for, and ignore that a joining node waits for it. */
   automaticEncryption: 18,
+  /** A leader of 0.9.0 would change the proxy back to Caddy, and a node of 0.9.0 cannot run HAProxy. */
+  haproxy: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -452,8 +452,6 @@ export interface ProxyReport {
   readonly Problem: string
   /** the version of HAProxy, such as 3.2.31; undefined if the proxy is a Caddy */
   readonly HAProxy?: string
-  /** whether the proxy supports all route steps: false with Caddy 2.6; a stored report may lack it */
-  readonly HasAllSteps?: boolean
   /** the version of Go that the proxy was built with, such as 1.26.0; undefined if the proxy has not told it */
   readonly GoVersion?: string
 }

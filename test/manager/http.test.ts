@@ -27,7 +27,6 @@ import type { AcmeClient, OrderRequest } from '../../src/manager/http/acme-clien
 import { proxyService } from '../../src/manager/http/proxy-service.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { AcmeOrders } from '../../src/manager/proxy/acme-orders.ts'
-import { updateTo } from '../../src/manager/store/types.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { Dispatched, node } from './support/dispatched.ts'
 import { LeaderLoops } from './support/leader-loops.ts'
@@ -168,28 +167,6 @@ t.test('the proxy waits for its ports and follows the settings', async (t) => {
   await create('swarmctl_proxy', {})
   await set({})
   t.equal(proxyService(store), undefined, 'a name does not make a service the proxy')
-})
-
-t.test('a new proxy gets the default, and an upgrade replaces no proxy', async (t) => {
-  const { world, done, create, set, store } = await start(t)
-  const image = () => proxyService(store)?.spec.TaskTemplate?.ContainerSpec?.Image
-  await create('a', { [HTTP]: 'a.test' })
-  t.equal(image(), 'caddy:2.11.3')
-  const stored = proxyService(store)!
-  const template = stored.spec.TaskTemplate
-  const TaskTemplate = { ...template, ContainerSpec: { ...template?.ContainerSpec, Image: 'caddy:2.11.2' } }
-  await done(world.propose([updateTo({ ...stored, spec: { ...stored.spec, TaskTemplate } })]))
-  await set({})
-  t.equal(image(), 'caddy:2.11.2')
-  await set({ [HTTP]: 'off' })
-  await set({})
-  t.equal(image(), 'caddy:2.11.3')
-  await set({ [`${HTTP}.image`]: 'caddy:2.11' })
-  await set({ [`${HTTP}.placement`]: 'node.id!=n2' })
-  t.equal(image(), 'caddy:2.11')
-  await set({ [`${HTTP}.image`]: 'caddy:next' })
-  await set({})
-  t.equal(image(), 'caddy:2.11.3')
 })
 
 t.test('keys reach only nodes with a proxy, and a change carries only its host', async (t) => {

@@ -17,6 +17,7 @@ import { simulateImages } from './subsystems/image-simulation.ts'
 import { simulateLogs } from './subsystems/log-simulation.ts'
 import { simulateNotifications } from './subsystems/notify-simulation.ts'
 import { simulatePaths } from './subsystems/path-simulation.ts'
+import { simulateProxyUpgrade } from './subsystems/proxy-upgrade-simulation.ts'
 import { simulateRoutes } from './subsystems/route-simulation.ts'
 import { simulateSchedules } from './subsystems/schedule-simulation.ts'
 import { simulateUsage } from './subsystems/usage-simulation.ts'
@@ -59,6 +60,7 @@ const BY_KIND = {
     }),
   certificates: simulateCertificates,
   routes: simulateRoutes,
+  proxy: simulateProxyUpgrade,
   paths: simulatePaths,
   schedules: simulateSchedules,
   images: simulateImages,

@@ -25,6 +25,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
   external: 4,
   certificates: 2,
   routes: 2,
+  proxy: 2,
   paths: 8,
   schedules: 4,
   images: 2,

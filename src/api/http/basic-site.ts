@@ -2,7 +2,7 @@
 // answers 503 if it would lose an access check or send requests to the wrong place.
 
 import { isGuard, type Step, UNAVAILABLE } from '../routes/route.ts'
-import type { Backend, Site, SiteRoute } from './site.ts'
+import type { Site, SiteRoute } from './site.ts'
 
 export function basicSite(site: Site): Site {
   // Such a proxy cannot evaluate conditions, so routes with conditions are dropped, and their requests match a broader route. If a
@@ -18,18 +18,6 @@ export function basicSite(site: Site): Site {
       return { ...route, steps: isClosed ? [UNAVAILABLE] : route.steps.flatMap(basicSteps) }
     })
   return { ...site, routes }
-}
-
-/** What such a proxy does with a route, as text for users; undefined if it supports the whole route. */
-export function basicOutcome({
-  when,
-  steps,
-  tls,
-}: Pick<SiteRoute, 'when' | 'steps'> & Pick<Backend, 'tls'>): string | undefined {
-  if (when) return 'is left out'
-  const changed = steps.filter((step) => basicSteps(step)[0] !== step)
-  if (tls || changed.some((step) => basicSteps(step).length > 0)) return 'answers 503'
-  return changed.length > 0 ? 'lacks some options' : undefined
 }
 
 function basicSteps(step: Step): readonly Step[] {

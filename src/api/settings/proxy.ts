@@ -6,8 +6,8 @@ import { isImageReference } from '../validation/image-reference.ts'
 import { flag, formatOf, textThat } from './formats.ts'
 import { rowMaker } from './setting.ts'
 
-/** The proxy's default image: the newest Caddy that changes nothing for applications (see http/caddy-versions.ts). */
-const CADDY_IMAGE = 'caddy:2.11.3'
+/** A branch that gets only fixes. Its tag has no patch number, so a node pulls the newest patch for each new task. */
+const DEFAULT_IMAGE = 'haproxy:3.2'
 
 const row = rowMaker(['cluster'])
 
@@ -30,8 +30,8 @@ export const PROXY = {
   image: row({
     label: 'io.swarmctl.http.image',
     help: 'the image of the proxy; a change replaces the proxies one by one, and is rolled back if a new one fails',
-    format: textThat('an image of Caddy 2.6 or later', [CADDY_IMAGE], isImageReference),
-    byDefault: CADDY_IMAGE,
+    format: textThat('an image of HAProxy 3.2', [DEFAULT_IMAGE], isImageReference),
+    byDefault: DEFAULT_IMAGE,
   }),
   placement: row({
     label: 'io.swarmctl.http.placement',

@@ -1,21 +1,21 @@
-// The service that runs Caddy, and the reasons why it cannot run.
+// The service that runs the HTTP proxy, and the reasons why it cannot run.
 
 import { serves } from '../../api/convergence/slot-task.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
-import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
-import type { Cluster, Node, Service } from '../../api/objects.ts'
+import { PROXY_FOLDER } from '../../api/http/site.ts'
+import type { Node, Service } from '../../api/objects.ts'
 import { PROXY_SERVICE } from '../../api/routes/route.ts'
-import { PROXY } from '../../api/settings/proxy.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../api/spec.ts'
 import { storedServiceSpec } from '../../api/validation/defaults.ts'
 import { withoutGrpcPrefix } from '../../api/validation/refusal.ts'
 import { errorMessage } from '../../lib/errors.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
 import { checkIngress, checkPorts } from '../addresses/port-checks.ts'
 import type { StoreView } from '../store/types.ts'
+import { imageOf } from '../tasks/service-settings.ts'
 import { hasEndpoints } from '../tasks/serving.ts'
-
-const FORMER_DEFAULT_IMAGES: readonly string[] = ['caddy:2.11', 'caddy:2.11.2']
+import { leftOutNodes, type Program, wantedProgram } from './kept-caddy.ts'
 
 const port = (Protocol: 'tcp' | 'udp', number: number): PortConfig => ({
   Protocol,
@@ -29,7 +29,6 @@ const FIRST_SPEC: ServiceSpec = {
   Mode: { Global: {} },
   TaskTemplate: {
     ContainerSpec: {
-      Command: ['caddy', 'run', '--config', `${PROXY_FOLDER}/${PROXY_START_FILE}`],
       CapabilityDrop: ['ALL'],
       CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
       StopGracePeriod: 30e9,
@@ -44,35 +43,47 @@ const FIRST_SPEC: ServiceSpec = {
 /**
  * The spec of the proxy's service. The cluster's settings decide its image and constraints. A user's other changes to `spec`, such as
  * limits and logging, are kept.
+ * @param current the program from which the proxy comes; undefined for a new proxy
  */
-export function proxySpec({ image, constraints }: HttpSettings, spec: ServiceSpec): ServiceSpec {
-  const { ContainerSpec, Placement } = spec.TaskTemplate ?? {}
+export function proxySpec(
+  view: StoreView,
+  settings: HttpSettings,
+  spec: ServiceSpec,
+  current: Program | undefined,
+): ServiceSpec {
+  const { ContainerSpec: { Command: _command, ...container } = {}, Placement } = spec.TaskTemplate ?? {}
+  const isServing = proxyNodes(view).some(({ status }) => status.state === 'ready')
+  const program = wantedProgram(view, settings, current, isServing)
+  const exclusions = leftOutNodes(view, settings, program).map(({ id }) => `node.id!=${id}`)
   return {
     ...spec,
     TaskTemplate: {
       ...spec.TaskTemplate,
-      ContainerSpec: { ...ContainerSpec, Image: wantedImage(image, ContainerSpec?.Image) },
-      Placement: { ...Placement, Constraints: constraints },
+      ContainerSpec: { ...container, ...program },
+      Placement: { ...Placement, Constraints: [...settings.constraints, ...exclusions.sort(compareText)] },
     },
   }
 }
 
-export function newProxySpec(cluster: Cluster | undefined): ServiceSpec {
-  return proxySpec(httpSettings(cluster?.spec), storedServiceSpec(FIRST_SPEC, PROXY_SERVICE))
+export function newProxySpec(view: StoreView): ServiceSpec {
+  return proxySpec(view, httpSettings(view.cluster()?.spec), storedServiceSpec(FIRST_SPEC, PROXY_SERVICE), undefined)
 }
 
-export function followsSettings({ TaskTemplate }: ServiceSpec, { image, constraints }: HttpSettings): boolean {
-  const sorted = (list: readonly string[] = []): string => list.toSorted().join()
-  const current = TaskTemplate?.ContainerSpec?.Image
-  return current === wantedImage(image, current) && sorted(TaskTemplate?.Placement?.Constraints) === sorted(constraints)
+/** The spec that the existing proxy should have now. */
+export function nextProxySpec(view: StoreView, spec: ServiceSpec): ServiceSpec {
+  return proxySpec(view, httpSettings(view.cluster()?.spec), spec, programOf(spec))
 }
 
-/**
- * The proxy's image: the one that the settings name, or else the default. A proxy that runs a former default image keeps it after an
- * upgrade, because its nodes may be unable to pull another image.
- */
-function wantedImage(named: string | undefined, current: string | undefined): string {
-  return named ?? FORMER_DEFAULT_IMAGES.find((former) => former === current) ?? PROXY.image.byDefault
+/** Whether two specs agree in what only the cluster's settings decide. */
+export function hasSameSettings(a: ServiceSpec, b: ServiceSpec): boolean {
+  const constraints = ({ TaskTemplate }: ServiceSpec): string =>
+    (TaskTemplate?.Placement?.Constraints ?? []).toSorted().join()
+  return imageOf(a) === imageOf(b) && constraints(a) === constraints(b)
+}
+
+export function programOf(spec: ServiceSpec | undefined): Program {
+  const { Command } = spec?.TaskTemplate?.ContainerSpec ?? {}
+  return { Image: imageOf(spec), ...(Command && { Command }) }
 }
 
 export function proxyService(view: StoreView): Service | undefined {

@@ -3,6 +3,7 @@
 
 import { isEndedByNode } from '../../api/convergence/failure-series.ts'
 import { failureHint } from '../../api/convergence/slot-condition.ts'
+import { httpSettings } from '../../api/http/proxy-settings.ts'
 import type { Release, Service, Task } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { isForWriter, SOLE_WRITER_LABEL, type TaskWait, waitLine } from '../../api/observe/task-wait.ts'
@@ -21,8 +22,10 @@ import { releaseRollbackWarning } from '../releases/rollback-warning.ts'
 import { isWayBack, lossAdvice } from '../specs/way-back.ts'
 import type { StoreView } from '../store/types.ts'
 import { withRollbackWarning } from '../tasks/external-rollback.ts'
+import { imageOf } from '../tasks/service-settings.ts'
 import { awaitsNode, newest } from '../tasks/slots.ts'
 import { isPaused, isUnderWay } from '../tasks/update-run.ts'
+import { nodeName } from '../volumes/records/volume-texts.ts'
 import { STALLED_TIMEOUT_MS, STARTING_TIMEOUT_MS } from './late-slot.ts'
 import { migrationAdvice } from './migration-advice.ts'
 import { command, type Finding, isRecent, ofService, serviceKey, VIEWER } from './problem.ts'
@@ -75,6 +78,19 @@ function paused(view: StoreView, service: Service): Finding | undefined {
     Advice: rollback ? withRollbackWarning(remedy, service) : remedy,
     Command: rollback ?? command('why', '--type', 'service', Name),
     Since: StartedAt,
+    ...(service.httpRole === 'proxy' && State === 'paused' && pausedProxy(view, service)),
+  }
+}
+
+/** The cluster begins some updates of the proxy by itself, so the advice names the image. */
+function pausedProxy(view: StoreView, service: Service): Pick<Finding, 'Advice' | 'Command'> {
+  const { spec } = service
+  const failed = lastFailed(view, service)
+  const node = failed ? nodeName(view, failed.nodeId) : 'each node'
+  const remedy = failed?.status.state === 'rejected' ? `Let ${node} pull or load ${imageOf(spec)}` : 'Remove the cause'
+  return {
+    Advice: `The old proxies serve on. ${remedy} and try again, or name another image in the cluster label ${PROXY.image.label}.`,
+    Command: command('service', 'update', '--force', spec.Name ?? ''),
   }
 }
 
@@ -89,17 +105,26 @@ function rolledBack(view: StoreView, service: Service, nowMs: number): Finding |
     meta.createdAt > StartedAt &&
     steps.some((step) => step.service === Name)
   if (view.releasesOf(service.spec.Labels?.[STACK_LABEL] ?? '').some(isAccepted)) return undefined
-  const again =
-    service.httpRole === 'proxy' ? `set the cluster's label ${PROXY.image.label} again` : 'update the service again'
   return {
     Kind: 'update-paused',
     Severity: 'warning',
     Summary: `the update of ${Name} has failed and was rolled back`,
     Cause: causeOf(view, service),
-    Advice: failureHint(lastFailed(view, service)) ?? `Correct the change and ${again}.`,
+    Advice:
+      failureHint(lastFailed(view, service)) ??
+      (service.httpRole === 'proxy' ? rolledBackProxy(view) : 'Correct the change and update the service again.'),
     Command: command('service', 'ps', '--no-trunc', Name),
     Since: StartedAt,
   }
+}
+
+/** The rollback may have set a label that the user never has. */
+function rolledBackProxy(view: StoreView): string {
+  const { label, byDefault } = PROXY.image
+  const { image } = httpSettings(view.cluster()?.spec)
+  return image === undefined
+    ? `Remove the cause, and set the cluster label ${label} again.`
+    : `The cluster has set its label ${label} to ${image}. Remove the cause; then change that label, or remove it to get ${byDefault}.`
 }
 
 function waiting(view: StoreView, service: Service, nowMs: number): Finding | undefined {

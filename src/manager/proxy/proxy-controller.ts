@@ -1,17 +1,29 @@
 // Creates the proxy's service with the first route, keeps it in line with the cluster's settings, and removes it with the last route. Also
 // marks services as back ends if a setting or an upgrade has turned their labels into routes, or if the routes of other services call them.
-// If the update to another image fails, it rolls the proxy and the cluster's label back to the previous image.
+// If the update to another image fails, it rolls the proxy and the cluster's label back to the previous image. So a failed change
+// to the default image is not tried again until the user removes that label.
 
+import { isDeepStrictEqual } from 'node:util'
+import { serves } from '../../api/convergence/slot-task.ts'
 import { httpSettings } from '../../api/http/proxy-settings.ts'
 import { specsInUse } from '../../api/object-facts.ts'
-import type { Cluster, Service } from '../../api/objects.ts'
+import type { Cluster, Node, Service } from '../../api/objects.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { followsSettings, newProxySpec, proxyObstacle, proxyService, proxySpec } from '../http/proxy-service.ts'
+import { isOldNode, isUnsupportedCaddy, suitsOldNodes } from '../http/kept-caddy.ts'
+import {
+  hasSameSettings,
+  newProxySpec,
+  nextProxySpec,
+  programOf,
+  proxyObstacle,
+  proxyService,
+  proxySpec,
+} from '../http/proxy-service.ts'
 import { RoutePeers } from '../http/route-peers.ts'
 import { changesRoutes, routeReader } from '../http/service-routes.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
-import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
+import { type Change, objectsOf, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { imageOf } from '../tasks/service-settings.ts'
 
 const SERVICES_AT_ONCE = 50
@@ -20,7 +32,7 @@ export class ProxyController implements Controller {
   readonly name = 'HTTP proxy'
   /** true while the proxy is missing, for example because another service has its ports */
   #waits = false
-  /** Whether an update has paused under this leader. One that was paused before an upgrade stays so, since an upgrade replaces no proxy. */
+  /** Whether an update has paused under this leader. One that 0.9.0 has left paused stays so, since an upgrade restarts no task. */
   #sawPause = false
 
   start(): readonly string[] {
@@ -31,7 +43,7 @@ export class ProxyController implements Controller {
     const isProxy = event.old?.kind === 'service' && event.old.httpRole === 'proxy'
     if (isProxy && !isPaused(event.old) && isPaused(event.new)) this.#sawPause = true
     const mayFree = this.#waits && (event.objectKind === 'service' || event.objectKind === 'network')
-    return isProxy || mayFree || changesRoutes(event, view) ? ['cluster'] : []
+    return isProxy || mayFree || changesRoutes(event, view) || mayChangeProgram(event) ? ['cluster'] : []
   }
 
   reconcile(view: StoreView, _key: string, { random }: ReconcileContext): Decision {
@@ -49,14 +61,34 @@ export class ProxyController implements Controller {
     const proxy = proxyService(view)
     const isWanted = settings.isOn && routed.length > 0
     this.#waits = isWanted && !proxy
+    const next = proxy && nextProxySpec(view, proxy.spec)
     if (proxy && !isWanted) changes.push({ kind: 'remove', objectKind: 'service', id: proxy.id })
-    else if (proxy && !followsSettings(proxy.spec, settings))
-      changes.push(update(proxy, proxySpec(settings, proxy.spec)))
-    else if (this.#waits && !proxyObstacle(view)) changes.push(create(random.id(), newProxySpec(cluster)))
-    else if (proxy && cluster && this.#sawPause && isChangingImage(proxy) && hasFailedToRun(view, proxy))
-      return { transactions: [rollBack(cluster, proxy), ...changes.map((change) => [change])] }
+    else if (proxy && next && !hasSameSettings(proxy.spec, next)) changes.push(update(proxy, next))
+    else if (this.#waits && !proxyObstacle(view)) changes.push(create(random.id(), newProxySpec(view)))
+    else if (proxy && cluster && this.#needsRollback(view, proxy))
+      return { transactions: [rollBack(view, cluster, proxy), ...changes.map((change) => [change])] }
     return { transactions: changes.map((change) => [change]) }
   }
+
+  /** There is no way back to a Caddy that nodes cannot drive, so that update stays paused. */
+  #needsRollback(view: StoreView, proxy: Service): boolean {
+    const isOwnPause = this.#sawPause || !suitsOldNodes(programOf(proxy.spec))
+    const hasWayBack = isChangingImage(proxy) && !isUnsupportedCaddy(imageOf(proxy.previousSpec))
+    return isOwnPause && hasWayBack && hasFailedToRun(view, proxy)
+  }
+}
+
+/** Whether the event may change what http/kept-caddy.ts decides. */
+function mayChangeProgram(event: StoreEvent): boolean {
+  const tasks = objectsOf(event, 'task')
+  if (tasks.next?.httpRole === 'proxy') return serves(tasks.next) && !(tasks.old && serves(tasks.old))
+  const { old, next } = objectsOf(event, 'node')
+  return !isDeepStrictEqual(old && traitsOf(old), next && traitsOf(next))
+}
+
+function traitsOf(node: Node): readonly unknown[] {
+  const { role, spec, status, description } = node
+  return [isOldNode(node), role, spec, status, description.Hostname, description.Engine?.Labels]
 }
 
 function isPaused(object: StoreEvent['new']): boolean {
@@ -76,16 +108,19 @@ function isChangingImage({ httpRole, spec, previousSpec, updateStatus }: Service
 }
 
 /** The orchestrator cannot do this rollback: the label must change in the same transaction, or this controller would update again. */
-function rollBack(cluster: Cluster, proxy: Service): readonly Change[] {
+function rollBack(view: StoreView, cluster: Cluster, proxy: Service): readonly Change[] {
   const image = imageOf(proxy.previousSpec)
-  const spec = { ...cluster.spec, Labels: { ...cluster.spec.Labels, [PROXY.image.label]: image } }
+  const { [PROXY.image.label]: named, ...others } = cluster.spec.Labels ?? {}
+  const needsLabel = image !== PROXY.image.byDefault || named !== imageOf(proxy.spec)
+  const spec = { ...cluster.spec, Labels: needsLabel ? { ...others, [PROXY.image.label]: image } : others }
+  const restored = proxySpec(view, httpSettings(spec), proxy.spec, programOf(proxy.previousSpec))
   const Message = `update to ${imageOf(proxy.spec)} rolled back: ${proxy.updateStatus?.Message}`
   return [
     updateTo({ ...cluster, spec }),
     updateTo({
       ...proxy,
       // By default a rollback stops each task before it starts the next, which would close the node's ports.
-      spec: { ...proxySpec(httpSettings(spec), proxy.spec), RollbackConfig: { ...proxy.spec.UpdateConfig } },
+      spec: { ...restored, RollbackConfig: { ...proxy.spec.UpdateConfig } },
       specVersion: 0,
       previousSpec: undefined,
       previousSpecVersion: undefined,

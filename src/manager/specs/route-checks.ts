@@ -12,12 +12,13 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { guardGaps } from '../../traefik/guard-gaps.ts'
 import { misplacedLabels, portMistakes, unreadLabels } from '../../traefik/label-mistakes.ts'
-import { followsSettings, proxyObstacle } from '../http/proxy-service.ts'
+import { hasSameSettings, nextProxySpec, proxyObstacle } from '../http/proxy-service.ts'
 import { routeFaults } from '../http/route-faults.ts'
 import { limitsObstacle } from '../http/route-limits.ts'
 import { chooseVersion, usesIn, versionsOf } from '../http/route-objects.ts'
 import { RoutePeers } from '../http/route-peers.ts'
 import { middlewareFinder, type RouteReader, routeClaim, routeReader } from '../http/service-routes.ts'
+import { wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
 import { ownNetworkSetting } from './joiner-checks.ts'
 
@@ -33,7 +34,10 @@ export function withRoutesChecked(view: StoreView, service: Service, before?: Se
   const { httpRole, ...rest } = service
   const { spec, previousSpec } = service
   if (httpRole === 'proxy') {
-    if (!followsSettings(spec, httpSettings(view.cluster()?.spec)) || spec.UpdateConfig?.FailureAction === 'rollback')
+    if (
+      !hasSameSettings(spec, nextProxySpec(wholeView(view), before ?? spec)) ||
+      spec.UpdateConfig?.FailureAction === 'rollback'
+    )
       refuse(
         `only the cluster labels ${HTTP_LABEL}.image and ${HTTP_LABEL}.placement change or roll back the proxy's image and constraints`,
       )

@@ -51,6 +51,8 @@ export class SmallCluster extends SmallLeader {
   readonly #failing = new Set<string>()
   /** Tasks that are assigned to these nodes are rejected. */
   readonly rejecting = new Set<string>()
+  /** Overrules what the name of a task's image says. */
+  faultOf: (task: Task) => 'missing' | 'broken' | undefined = () => undefined
   readonly #healed = new Set<string>()
   readonly #stalled = new Set<string>()
   readonly #pushed = new Set<string>()
@@ -281,7 +283,8 @@ export class SmallCluster extends SmallLeader {
       return
     }
     const isRejected = this.rejecting.has(task.nodeId) && task.status.state === 'preparing'
-    const next = isRejected ? REJECTION : nextStep(task, this.#failing.has(task.nodeId), this.#pushed, this.sickCause)
+    const fault = this.#failing.has(task.nodeId) ? 'broken' : this.faultOf(task)
+    const next = isRejected ? REJECTION : nextStep(task, fault, this.#pushed, this.sickCause)
     if (!next || this.#steps.get(task.id) === next.name) return
     this.#steps.set(task.id, next.name)
     this.clock.setTimer(next.afterMs, () => {
@@ -365,8 +368,13 @@ interface Step {
 
 const REJECTION: Step = { name: 'reject', afterMs: 50, state: 'rejected', error: 'bind source path does not exist' }
 
-function nextStep(task: Task, fails: boolean, pushed: ReadonlySet<string>, sickCause: TaskCause): Step | undefined {
-  const does = behaviourOf(fails ? `${imageOf(task)}:broken` : imageOf(task))
+function nextStep(
+  task: Task,
+  fault: string | undefined,
+  pushed: ReadonlySet<string>,
+  sickCause: TaskCause,
+): Step | undefined {
+  const does = behaviourOf(fault ? `${imageOf(task)}:${fault}` : imageOf(task))
   if (compareTaskStates(task.desiredState, 'complete') > 0) {
     const runs = compareTaskStates(task.status.state, 'starting') >= 0
     if (runs && does.deaf) return { name: 'stop', afterMs: does.deaf, state: 'shutdown', killedAfterMs: does.deaf }

@@ -6,6 +6,7 @@ import { simulateCertificates } from './certificate-simulation.ts'
 import { simulateImages } from './image-simulation.ts'
 import { simulateLogs } from './log-simulation.ts'
 import { simulateNotifications } from './notify-simulation.ts'
+import { simulateProxyUpgrade } from './proxy-upgrade-simulation.ts'
 import { simulateRoutes } from './route-simulation.ts'
 import { simulateSchedules } from './schedule-simulation.ts'
 import { simulateUsage } from './usage-simulation.ts'
@@ -44,6 +45,11 @@ t.test('each lasting problem and its end are told once, at a bounded rate', asyn
 t.test('no worker gets a route without its guard, and none loses an open one', async (t) => {
   const { failure } = await simulateRoutes({ seed })
   t.equal(failure?.message, undefined, `routes:${seed}`)
+})
+
+t.test('HAProxy replaces Caddy without a gap or a loop, beside old nodes', async (t) => {
+  const { failure } = await simulateProxyUpgrade({ seed })
+  t.equal(failure?.message, undefined, `proxy:${seed}`)
 })
 
 t.test('for a year, each due time runs once or is recorded as missed or skipped, and no runs overlap', async (t) => {

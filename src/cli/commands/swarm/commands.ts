@@ -43,7 +43,7 @@ import {
 } from './flags.ts'
 import { noteForcedCluster, onlyManagerAddress } from './forced-notes.ts'
 import { importCommand } from './import/command.ts'
-import { awaitProxyImage, hasUnfinishedProxyUpdate } from './proxy-image.ts'
+import { awaitDefaultProxyImage, awaitProxyImage, hasUnfinishedProxyUpdate } from './proxy-image.ts'
 import { warnOfUnresumed } from './unresumed-warning.ts'
 
 /** The default of --await-nodes, in nanoseconds like the durations of flags. */
@@ -293,10 +293,11 @@ async function update(context: Context, flags: Flags): Promise<void> {
   const isEnded = before.Labels?.[label] === 'on' && after.Labels?.[label] !== 'on'
   if (isEnded || flags.list('label-add').includes(`${label}=on`)) await awaitEncryption(context, client)
   const image = after.Labels?.[PROXY.image.label]
+  const former = before.Labels?.[PROXY.image.label]
+  if (former && !image) return awaitDefaultProxyImage(context, former)
   if (!image || !flags.list('label-add').includes(`${PROXY.image.label}=${image}`)) return
   // If the user repeats an interrupted command, the label is already set.
-  if (image !== before.Labels?.[PROXY.image.label] || (await hasUnfinishedProxyUpdate(client)))
-    await awaitProxyImage(context, image)
+  if (image !== former || (await hasUnfinishedProxyUpdate(client))) await awaitProxyImage(context, image)
 }
 
 async function unlock(context: Context): Promise<void> {

@@ -10,6 +10,8 @@ import { requireMovableRanges } from '../../addresses/node-range-choice.ts'
 import { changedRootCa } from '../../ca/ca-config.ts'
 import type { ExternalSigner } from '../../ca/external-ca.ts'
 import { newUnlockKey } from '../../ca/unlock-key.ts'
+import { requireRunnableImage } from '../../http/kept-caddy.ts'
+import { programOf, proxyService } from '../../http/proxy-service.ts'
 import type { ManagerObservation } from '../../render/render.ts'
 import { validateSwarmSpec } from '../../specs/swarm-spec.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
@@ -47,6 +49,8 @@ export async function updateCluster(
     const current = requireCluster(view)
     if (version !== current.meta.version || version !== cluster.meta.version) throw outOfSequence()
     requireMovableRanges(view, wanted)
+    const proxy = proxyService(view)
+    requireRunnableImage(view, wanted, proxy && programOf(proxy.spec))
     const object: Cluster = {
       ...current,
       spec: withoutSigner(wanted),

@@ -1,6 +1,5 @@
 // Describes routes and their certificates for `swarmctl route`, `swarmctl why` and the metrics.
 
-import { basicOutcome } from '../../../api/http/basic-site.ts'
 import { httpSettings } from '../../../api/http/proxy-settings.ts'
 import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { Service } from '../../../api/objects.ts'
@@ -42,7 +41,6 @@ type Verbosity = 'in full' | 'briefly'
 function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readonly RouteJson[] {
   const read = routeReader(view)
   const general = proxyProblems(view, verbosity)
-  const basic = basicProxies(view)
   const lost = lostProxies(view)
   const shared = middlewareFinder(view)
   const failing = routeErrors(view)
@@ -52,8 +50,7 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
     const state = told(certificateState(view, host, routes, nowMs), verbosity)
     const overruled = new Map(overruledCertificates(view, routes).map(({ loser, text }) => [loser, [text]]))
     return routes.entries.map((entry): RouteJson => {
-      const { service, route, steps, external, port, tls, problems } = entry
-      const outcome = basic && basicOutcome({ when: route.when, steps, tls })
+      const { service, route, steps, external, port, problems } = entry
       const secure = route.scheme === 'https' ? state : undefined
       // If the route restricts access, the warning about proxies on down nodes comes early in `Problems`, because `route ls` shows only the
       // first problem.
@@ -77,7 +74,6 @@ function allRoutes(view: StoreView, nowMs: number, verbosity: Verbosity): readon
           ...(isGuarded ? lost : []),
           ...(unread.get(service.id) ?? []),
           ...problems,
-          ...(outcome ? [`${routeUrl(route)} ${outcome} ${basic}`] : []),
           ...(secure?.problems ?? []),
           ...(overruled.get(entry) ?? []),
           ...read(service.spec).problems.slice(0, MAX_LINES),
@@ -125,14 +121,6 @@ function lostProxies(view: StoreView): readonly string[] {
   const names = lostProxyNodes(view).map(({ id, description }) => description.Hostname ?? id)
   if (names.length === 0) return []
   return [`down, but a proxy there may still serve old routes without newer guards: ${someOf(names.sort(), MAX_LINES)}`]
-}
-
-/** The end of a sentence that says where proxies lack the newer kinds of route steps; undefined if every proxy supports them. */
-function basicProxies(view: StoreView): string | undefined {
-  const names = proxyNodes(view).flatMap(({ description: { Hostname, Proxy: report } }) =>
-    report && !report.HasAllSteps ? [Hostname] : [],
-  )
-  return names.length > 0 ? `on ${names.slice(0, MAX_LINES).join(', ')}: upgrade Caddy there` : undefined
 }
 
 function loadProblems(view: StoreView, verbosity: Verbosity): readonly string[] {
