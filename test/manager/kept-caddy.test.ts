@@ -7,6 +7,7 @@ import { isUnsupportedCaddy } from '../../src/manager/http/kept-caddy.ts'
 import { programOf } from '../../src/manager/http/proxy-service.ts'
 import { proxyHints } from '../../src/manager/problems/proxy-hints.ts'
 import { updateProblem } from '../../src/manager/problems/updates.ts'
+import { keepingOpenUpdate } from '../../src/manager/specs/open-update.ts'
 import { withRoutesChecked } from '../../src/manager/specs/route-checks.ts'
 import { CADDY, HAPROXY, isHaproxy, ProxyCluster } from './support/proxy-cluster.ts'
 import { withImage } from './support/small-cluster.ts'
@@ -110,6 +111,22 @@ t.test('a failed trial is rolled back once, and status names the label that this
   world.haproxyFault = () => undefined
   await after(world.setLabel(IMAGE, undefined))
   t.same(world.images, everywhere(HAPROXY))
+})
+
+t.test('a rollback after a forced second try restarts no Caddy', async (t) => {
+  const { world, cluster, after, ids } = await start(t)
+  const before = ids()
+  world.haproxyFault = () => 'missing'
+  await after(world.raiseLevel())
+  world.haproxyFault = () => 'broken'
+  await after(
+    cluster.changeService(world.proxy.id, (current) => {
+      const spec = { ...current.spec, TaskTemplate: { ...current.spec.TaskTemplate, ForceUpdate: 1 } }
+      const next = { ...current, spec, specVersion: 0, previousSpec: current.spec, updateStatus: undefined }
+      return keepingOpenUpdate(cluster.store, current, next, cluster.clock.wallMs())
+    }),
+  )
+  t.same([ids(), world.label], [before, CADDY])
 })
 
 t.test('a rollback to the default image leaves no label', async (t) => {

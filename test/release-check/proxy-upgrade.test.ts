@@ -14,7 +14,7 @@ import { Web } from '../e2e/support/web.ts'
 import { ownLab } from '../soak/support/own-lab.ts'
 import { LAST_RELEASE, releasedBuild } from '../support/released-build.ts'
 
-const LONG = { timeout: 600_000 }
+const CASE_MS = 600_000
 const CADDY = 'caddy:2.11.3'
 const { label, byDefault: HAPROXY } = PROXY.image
 const NO_PULL = 'io.swarmctl.pull-policy=never'
@@ -63,7 +63,7 @@ function statusSays(text: string): Promise<string> {
 /** Each node has a client that posts on new connections, and one that keeps its connection. */
 async function losesNothing(t: Test, work: () => Promise<unknown>): Promise<void> {
   const addresses = lab.hosts.map(({ address }) => address)
-  const load = { addresses, host: 'shop.test', ca, pauseMs: 100, maxMs: LONG.timeout }
+  const load = { addresses, host: 'shop.test', ca, pauseMs: 100, maxMs: CASE_MS }
   const fresh = await httpsLoad(lab, { ...load, keepAlive: false }, async () => {
     const kept = await httpsLoad(lab, { ...load, keepAlive: true }, work)
     t.same([kept.answered > 0, kept.failures], [true, {}], `${kept.answered} requests on kept connections`)
@@ -71,7 +71,7 @@ async function losesNothing(t: Test, work: () => Promise<unknown>): Promise<void
   t.same([fresh.answered > 0, fresh.failures], [true, {}], `${fresh.answered} requests on new connections`)
 }
 
-t.test('Caddy stays while a worker is old', LONG, (t) =>
+t.test('Caddy stays while a worker is old', { timeout: CASE_MS }, (t) =>
   losesNothing(t, async () => {
     for (const host of [n1, n2]) await host.restartSwarmd(current)
     t.comment(await statusSays(`swarmd is too old on ${n3.name}`))
@@ -81,7 +81,7 @@ t.test('Caddy stays while a worker is old', LONG, (t) =>
   }),
 )
 
-t.test('Caddy serves on if the nodes cannot get the image', LONG, (t) =>
+t.test('Caddy serves on if the nodes cannot get the image', { timeout: CASE_MS }, (t) =>
   losesNothing(t, async () => {
     await n3.restartSwarmd(current)
     t.comment(await statusSays(`pull or load ${HAPROXY}`))
@@ -89,7 +89,7 @@ t.test('Caddy serves on if the nodes cannot get the image', LONG, (t) =>
   }),
 )
 
-t.test('a failed trial is rolled back', LONG, (t) =>
+t.test('a failed trial is rolled back', { timeout: CASE_MS }, (t) =>
   losesNothing(t, async () => {
     // The update goes through the nodes in the order of their ids, so one has HAProxy before the next one fails.
     const names = (await swarmctl('node ls --format {{.ID}},{{.Hostname}}')).trim().split('\n').sort()
@@ -98,13 +98,13 @@ t.test('a failed trial is rolled back', LONG, (t) =>
       else await addBrokenHaproxy(web, host, HAPROXY)
     await swarmctl(`service update -d --no-resolve-image --force ${PROXY_SERVICE}`)
     await statusSays(`has set its label ${label} to ${CADDY}`)
-    await proxiesRun(CADDY)
+    const kept = (await proxiesRun(CADDY)).filter((id) => first.includes(id))
+    t.equal(kept.length, 2, 'only the node that had HAProxy has a new Caddy')
     t.comment(await statusSays('keeps the proxy on Caddy'))
-    t.comment(await swarmctl(`service ps ${PROXY_SERVICE}`))
   }),
 )
 
-t.test('without the label, HAProxy takes over', LONG, (t) =>
+t.test('without the label, HAProxy takes over', { timeout: CASE_MS }, (t) =>
   losesNothing(t, async () => {
     for (const host of lab.hosts) await engineDoes(host, 'tag', 'haproxy:lab', HAPROXY)
     await swarmctl(`swarm update --label-rm ${label}`)
@@ -113,7 +113,7 @@ t.test('without the label, HAProxy takes over', LONG, (t) =>
   }),
 )
 
-t.test('one command replaces the proxies, as for a new patch', LONG, (t) =>
+t.test('one command replaces the proxies, as for a new patch', { timeout: CASE_MS }, (t) =>
   losesNothing(t, async () => {
     const before = await proxiesRun(HAPROXY)
     await swarmctl(`service update -q --no-resolve-image --force ${PROXY_SERVICE}`)
@@ -121,7 +121,7 @@ t.test('one command replaces the proxies, as for a new patch', LONG, (t) =>
   }),
 )
 
-t.test('a worker that returns with the last release passes its connections on', LONG, async (t) => {
+t.test('a worker that returns with the last release passes its connections on', { timeout: CASE_MS }, async (t) => {
   await n3.restartSwarmd(released)
   t.comment(await statusSays(`no proxy runs on ${n3.name}`))
   await proxiesRun(HAPROXY, 2)

@@ -113,7 +113,9 @@ function rollBack(view: StoreView, cluster: Cluster, proxy: Service): readonly C
   const { [PROXY.image.label]: named, ...others } = cluster.spec.Labels ?? {}
   const needsLabel = image !== PROXY.image.byDefault || named !== imageOf(proxy.spec)
   const spec = { ...cluster.spec, Labels: needsLabel ? { ...others, [PROXY.image.label]: image } : others }
-  const restored = proxySpec(view, httpSettings(spec), proxy.spec, programOf(proxy.previousSpec))
+  // The user may have tried the image again with `--force`, which must not restart the proxies that never had it.
+  const TaskTemplate = { ...proxy.spec.TaskTemplate, ForceUpdate: proxy.previousSpec?.TaskTemplate?.ForceUpdate ?? 0 }
+  const restored = proxySpec(view, httpSettings(spec), { ...proxy.spec, TaskTemplate }, programOf(proxy.previousSpec))
   const Message = `update to ${imageOf(proxy.spec)} rolled back: ${proxy.updateStatus?.Message}`
   return [
     updateTo({ ...cluster, spec }),
