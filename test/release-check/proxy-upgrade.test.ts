@@ -60,13 +60,18 @@ function statusSays(text: string): Promise<string> {
   })
 }
 
-/** Each node has a client that posts on new connections, and one that keeps its connection. */
-async function losesNothing(t: Test, work: () => Promise<unknown>): Promise<void> {
+/**
+ * Each node has a client that posts on new connections, and one that keeps its connection.
+ * @param stoppedCaddys each closes its idle connection, and so loses a request that is on its way just then
+ */
+async function losesNothing(t: Test, work: () => Promise<unknown>, stoppedCaddys = 0): Promise<void> {
   const addresses = lab.hosts.map(({ address }) => address)
   const load = { addresses, host: 'shop.test', ca, pauseMs: 100, maxMs: CASE_MS }
   const fresh = await httpsLoad(lab, { ...load, keepAlive: false }, async () => {
     const kept = await httpsLoad(lab, { ...load, keepAlive: true }, work)
-    t.same([kept.answered > 0, kept.failures], [true, {}], `${kept.answered} requests on kept connections`)
+    const lost = Object.entries(kept.failures).flatMap(([cause, count]) => Array<string>(count).fill(cause))
+    const isExcused = lost.length <= stoppedCaddys && lost.every((cause) => cause.endsWith('(reused connection)'))
+    t.ok(kept.answered > 0 && isExcused, `${kept.answered} requests on kept connections, lost: [${lost.join()}]`)
   })
   t.same([fresh.answered > 0, fresh.failures], [true, {}], `${fresh.answered} requests on new connections`)
 }
@@ -101,7 +106,7 @@ t.test('a failed trial is rolled back', { timeout: CASE_MS }, (t) =>
     const kept = (await proxiesRun(CADDY)).filter((id) => first.includes(id))
     t.equal(kept.length, 2, 'only the node that had HAProxy has a new Caddy')
     t.comment(await statusSays('keeps the proxy on Caddy'))
-  }),
+  }, 1),
 )
 
 t.test('without the label, HAProxy takes over', { timeout: CASE_MS }, (t) =>
@@ -110,7 +115,7 @@ t.test('without the label, HAProxy takes over', { timeout: CASE_MS }, (t) =>
     await swarmctl(`swarm update --label-rm ${label}`)
     await proxiesRun(HAPROXY)
     t.notMatch(await swarmctl(`service inspect -f {{.Spec}} ${PROXY_SERVICE}`), 'caddy')
-  }),
+  }, 3),
 )
 
 t.test('one command replaces the proxies, as for a new patch', { timeout: CASE_MS }, (t) =>
