@@ -95,27 +95,35 @@ t.test('Caddy serves on if the nodes cannot get the image', { timeout: CASE_MS }
 )
 
 t.test('a failed trial is rolled back', { timeout: CASE_MS }, (t) =>
-  losesNothing(t, async () => {
-    // The update goes through the nodes in the order of their ids, so one has HAProxy before the next one fails.
-    const names = (await swarmctl('node ls --format {{.ID}},{{.Hostname}}')).trim().split('\n').sort()
-    for (const host of lab.hosts)
-      if (names[0]?.endsWith(`,${host.name}`)) await engineDoes(host, 'tag', 'haproxy:lab', HAPROXY)
-      else await addBrokenHaproxy(web, host, HAPROXY)
-    await swarmctl(`service update -d --no-resolve-image --force ${PROXY_SERVICE}`)
-    await statusSays(`has set its label ${label} to ${CADDY}`)
-    const kept = (await proxiesRun(CADDY)).filter((id) => first.includes(id))
-    t.equal(kept.length, 2, 'only the node that had HAProxy has a new Caddy')
-    t.comment(await statusSays('keeps the proxy on Caddy'))
-  }, 1),
+  losesNothing(
+    t,
+    async () => {
+      // The update goes through the nodes in the order of their ids, so one has HAProxy before the next one fails.
+      const names = (await swarmctl('node ls --format {{.ID}},{{.Hostname}}')).trim().split('\n').sort()
+      for (const host of lab.hosts)
+        if (names[0]?.endsWith(`,${host.name}`)) await engineDoes(host, 'tag', 'haproxy:lab', HAPROXY)
+        else await addBrokenHaproxy(web, host, HAPROXY)
+      await swarmctl(`service update -d --no-resolve-image --force ${PROXY_SERVICE}`)
+      await statusSays(`has set its label ${label} to ${CADDY}`)
+      const kept = (await proxiesRun(CADDY)).filter((id) => first.includes(id))
+      t.equal(kept.length, 2, 'only the node that had HAProxy has a new Caddy')
+      t.comment(await statusSays('keeps the proxy on Caddy'))
+    },
+    1,
+  ),
 )
 
 t.test('without the label, HAProxy takes over', { timeout: CASE_MS }, (t) =>
-  losesNothing(t, async () => {
-    for (const host of lab.hosts) await engineDoes(host, 'tag', 'haproxy:lab', HAPROXY)
-    await swarmctl(`swarm update --label-rm ${label}`)
-    await proxiesRun(HAPROXY)
-    t.notMatch(await swarmctl(`service inspect -f {{.Spec}} ${PROXY_SERVICE}`), 'caddy')
-  }, 3),
+  losesNothing(
+    t,
+    async () => {
+      for (const host of lab.hosts) await engineDoes(host, 'tag', 'haproxy:lab', HAPROXY)
+      await swarmctl(`swarm update --label-rm ${label}`)
+      await proxiesRun(HAPROXY)
+      t.notMatch(await swarmctl(`service inspect -f {{.Spec}} ${PROXY_SERVICE}`), 'caddy')
+    },
+    3,
+  ),
 )
 
 t.test('one command replaces the proxies, as for a new patch', { timeout: CASE_MS }, (t) =>
