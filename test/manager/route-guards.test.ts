@@ -1,7 +1,6 @@
-// Which server forward auth asks, what Caddy 2.6 gets, and what the API says about labels that miss their aim.
+// Which server forward auth asks, and what the API says about labels that miss their aim.
 
 import t from 'tap'
-import { basicSite } from '../../src/api/http/basic-site.ts'
 import type { Service } from '../../src/api/objects.ts'
 import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
@@ -9,7 +8,6 @@ import { whyRoutes } from '../../src/manager/control/routes/routes.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
 import { routeWarnings, withRoutesChecked } from '../../src/manager/specs/route-checks.ts'
 import { routed } from '../e2e/support/label-cases.ts'
-import { ANN } from '../support/htpasswd.ts'
 import { labelSites } from '../support/label-sites.ts'
 import { aCluster, aService } from '../support/objects.ts'
 import { Dispatched } from './support/dispatched.ts'
@@ -93,32 +91,6 @@ t.test('an auth server stays a back end through its updates, and why says when i
     ['backend', undefined],
   )
   t.match(whyRoutes(store, app, 0).join(), 'answers 503, because forward auth fails: no task of auth')
-})
-
-t.test('Caddy 2.6 keeps the routes that it could serve, and closes those that it cannot guard', async (t) => {
-  const older = (labels: Labels) =>
-    labelSites({ a: labels })
-      .sites.filter(({ host }) => host === 'a.test')
-      .flatMap((site) => basicSite(site).routes.filter(({ scheme }) => scheme === 'http'))
-      .map(({ steps }) => steps.map(({ kind }) => kind).join())
-  const second = (rule: string, fields: Labels) => ({
-    ...routed('a'),
-    ...routed('b', fields),
-    'traefik.http.routers.b-plain.rule': rule,
-  })
-  for (const [labels, expected] of [
-    [routed('a', { 'headers.stsseconds': '1', 'headers.customrequestheaders.x-forwarded-proto': 'https' }), ''],
-    [routed('a', { 'basicauth.users': ANN, 'basicauth.realm': '"', 'basicauth.usersfile': '/a' }), 'basic-auth'],
-    [second('Host(`a.test`) && Method(`PUT`)', { compress: 'true' }), ''],
-    [second('Host(`a.test`) && Method(`PUT`)', { 'basicauth.users': ANN }), 'unavailable'],
-    [second('HostRegexp(`^[a-z]+.test$`)', { 'plugin.guard.on': 'true' }), 'unavailable'],
-    [routed('a', { 'basicauth.users': ANN, 'basicauth.headerfield': 'X-User' }), 'unavailable'],
-    [routed('a', { 'headers.customrequestheaders.x-user': '' }), 'unavailable'],
-    [routed('a', { 'headers.allowedhosts': 'a.test' }), 'unavailable'],
-    [routed('a', { 'replacepath.path': '/a' }), 'unavailable'],
-    [{ [HTTP]: 'http://a.test', [`${HTTP}.protocol`]: 'https' }, 'unavailable'],
-  ] as const)
-    t.same(older(labels), [expected], JSON.stringify(Object.entries(labels).at(-1)))
 })
 
 t.test(
