@@ -17,6 +17,7 @@ import { newHostCertificate } from '../../src/manager/http/web-certificates.ts'
 import { PROGRAM_FOLDER } from '../../src/worker/haproxy/config-words.ts'
 import { ANN } from '../support/htpasswd.ts'
 import { labelSites, type Services, WEB_ROOT } from '../support/label-sites.ts'
+import { own } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
 import { TASK_PORT } from '../support/recording-tasks.ts'
@@ -30,10 +31,6 @@ const { tasks, serve, load, reloads } = proxy
 for (const service of ['one', 'two', 'three']) await tasks.start(service)
 
 const context = { nowMs: Date.now(), random: new SeededRandom(1) }
-const route = (to: string, options: Readonly<Record<string, string>> = {}): Record<string, string> => ({
-  'io.swarmctl.http': to,
-  ...Object.fromEntries(Object.entries(options).map(([name, value]) => [`io.swarmctl.http.${name}`, value])),
-})
 const taskOf = async (url: string): Promise<string> => JSON.parse((await ask(url)).body).task as string
 
 function certificateFor(dnsNames: readonly string[], modulusLength = 2_048): KeyPair {
@@ -72,12 +69,12 @@ t.test('a certificate also serves its names that have no route', async (t) => {
     'b.test',
     '../x',
   ])
-  const labelled = labelSites({ one: route('a.test,http://plain.test'), two: route('b.test') }).sites
+  const labelled = labelSites({ one: own('a.test,http://plain.test'), two: own('b.test') }).sites
   const sites = labelled.map((site) => (site.host === 'a.test' ? { ...site, certificate } : site))
   await load(sites)
   for (const host of ['other.test', 'x_y.test', 'a.wild.test'])
     t.has(await ask(`https://${host}`), { status: 404 }, host)
-  const { routes } = labelSites({ three: route('c.test') }).sites[0]!
+  const { routes } = labelSites({ three: own('c.test') }).sites[0]!
   await load([...sites, { host: '', routes, certificate: undefined, passesChallenges: false }])
   for (const host of others) t.equal(await taskOf(`https://${host}`), 'three.1', host)
   t.equal(await taskOf('https://b.test'), 'two.1')
@@ -87,7 +84,7 @@ t.test('a certificate also serves its names that have no route', async (t) => {
 
 t.test('a certificate that HAProxy refuses is reported, and the other sites work, also after a reload', async (t) => {
   const certificate = certificateFor(['weak.test'], 512)
-  const { sites } = labelSites({ one: route('a.test,weak.test'), two: route('b.test', { 'proxy-protocol': 'v2' }) })
+  const { sites } = labelSites({ one: own('a.test,weak.test'), two: own('b.test', { 'proxy-protocol': 'v2' }) })
   const before = reloads()
   await load(sites.map((site) => (site.host === 'weak.test' ? { ...site, certificate } : site)))
   t.match(proxy.report(), { HAProxy: /^3\.2\./, Problem: /refuses the certificate of weak.test: .*too small/ })
@@ -96,23 +93,23 @@ t.test('a certificate that HAProxy refuses is reported, and the other sites work
 })
 
 t.test('changes of routes and rules need no reload, and leave an idle connection open', async (t) => {
-  const one = route('a.test')
+  const one = own('a.test')
   await serve({ one })
   const session = connectHttp2('https://127.0.0.1', { ca: WEB_ROOT.certPem, servername: 'a.test' })
   t.teardown(() => session.destroy())
   const changes: readonly Services[] = [
-    { two: route('b.test') },
-    { two: route('http://c.test:81,b.test/x:82,a.test/y', { redirect: 'off', www: 'on' }) },
-    { two: route('b.test/x', { 'strip-prefix': 'on', 'add-prefix': '/v1' }) },
-    { two: route('b.test/x/y', { 'strip-prefix': 'on', protocol: 'h2c' }) },
-    { two: route('b.test/x', { 'strip-prefix': 'on', maintenance: 'on' }) },
-    { two: route('b.test'), three: route('b.test', { weight: '5' }) },
-    { two: route('b.test'), three: route('b.test', { weight: '100' }) },
-    { two: route(Array.from({ length: 300 }, (_, at) => `b.test/${at}`).join()) },
-    { two: route(`${`${'h'.repeat(60)}.`.repeat(4)}test/${'p'.repeat(255)}`, { 'strip-prefix': 'on' }) },
-    { two: route('b.test', { hsts: 'preload' }) },
-    { two: route('b.test', { compress: 'off', sticky: 'on', allow: '192.0.2.0/24' }) },
-    { two: route('*.b.test', { 'forward-auth': 'http://one:8080' }) },
+    { two: own('b.test') },
+    { two: own('http://c.test:81,b.test/x:82,a.test/y', { redirect: 'off', www: 'on' }) },
+    { two: own('b.test/x', { 'strip-prefix': 'on', 'add-prefix': '/v1' }) },
+    { two: own('b.test/x/y', { 'strip-prefix': 'on', protocol: 'h2c' }) },
+    { two: own('b.test/x', { 'strip-prefix': 'on', maintenance: 'on' }) },
+    { two: own('b.test'), three: own('b.test', { weight: '5' }) },
+    { two: own('b.test'), three: own('b.test', { weight: '100' }) },
+    { two: own(Array.from({ length: 300 }, (_, at) => `b.test/${at}`).join()) },
+    { two: own(`${`${'h'.repeat(60)}.`.repeat(4)}test/${'p'.repeat(255)}`, { 'strip-prefix': 'on' }) },
+    { two: own('b.test', { hsts: 'preload' }) },
+    { two: own('b.test', { compress: 'off', sticky: 'on', allow: '192.0.2.0/24' }) },
+    { two: own('*.b.test', { 'forward-auth': 'http://one:8080' }) },
     { two: routed('b', { 'basicauth.users': ANN }) },
     {
       two: {
@@ -134,7 +131,7 @@ t.test('changes of routes and rules need no reload, and leave an idle connection
 
 t.test('the proxy asks for the addresses of tasks once, and again when they have changed', async (t) => {
   await tasks.start('moving')
-  await serve({ moving: route('http://a.test') })
+  await serve({ moving: own('http://a.test') })
   const asksAgain = async (): Promise<boolean> => {
     tasks.questions.length = 0
     for (let count = 0; count < 10; count++) await sleep(20).then(() => taskOf('http://a.test'))
@@ -148,7 +145,7 @@ t.test('the proxy asks for the addresses of tasks once, and again when they have
 })
 
 t.test('a renewed certificate serves at once, also for a name that a wildcard covers', async (t) => {
-  const { sites } = labelSites({ one: route('a.w.test,*.w.test') })
+  const { sites } = labelSites({ one: own('a.w.test,*.w.test') })
   await load(sites)
   const before = reloads()
   for (const certificate of [newHostCertificate(WEB_ROOT, 'a.w.test', context), certificateFor(['a.w.test'])]) {
@@ -161,11 +158,11 @@ t.test('a renewed certificate serves at once, also for a name that a wildcard co
 })
 
 t.test('a restarted worker needs no reload, and removes the keys of former hosts', async (t) => {
-  const guarded = (host: string) => route(host, { allow: '192.0.2.0/24' })
+  const guarded = (host: string) => own(host, { allow: '192.0.2.0/24' })
   await serve({ one: guarded('a.test'), two: guarded('b.test') })
   const before = reloads()
   await proxy.restartWorker()
-  await serve({ two: guarded('b.test'), three: route('c.test') })
+  await serve({ two: guarded('b.test'), three: own('c.test') })
   t.equal(reloads(), before)
   await t.rejects(servedCertificate('a.test'), { message: /alert|unrecognized name/ })
   t.has(await ask('https://b.test'), { status: 403 })
@@ -202,7 +199,7 @@ t.test('a request sees the old routes of its host or the new ones', async (t) =>
 })
 
 t.test('an untidy host finds no route and no key', async (t) => {
-  await serve({ one: route('a.test', { redirect: 'off' }) })
+  await serve({ one: own('a.test', { redirect: 'off' }) })
   const lines = proxy.log().length
   for (const host of ['.a.test', 'a..test', 'a.test..', '*.test', '*', '..', '+', `${'a.'.repeat(300)}a.TEST`])
     t.has(await ask('http://a.test', { headers: { host } }), { status: 404 }, host.slice(0, 20))

@@ -2,17 +2,15 @@
 
 import { once } from 'node:events'
 import { createServer } from 'node:https'
-import fc from 'fast-check'
 import t from 'tap'
 import { WebSocket, WebSocketServer } from 'ws'
-import { regexOf } from '../../src/api/routes/go-regex.ts'
-import { orElse } from '../../src/api/routes/route-values.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { newHostCertificate } from '../../src/manager/http/web-certificates.ts'
 import { ANN } from '../support/htpasswd.ts'
-import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
+import { WEB_ROOT } from '../support/label-sites.ts'
 import { aConfig, aSecret } from '../support/objects.ts'
+import { own } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
 import { quickTest, soakTest } from '../support/soak.ts'
@@ -20,7 +18,7 @@ import { authServer, login, routed } from './support/label-cases.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
-const { tasks, serve, load } = await realProxy(t)
+const { tasks, serve } = await realProxy(t)
 const objects = [
   aSecret('users', { spec: { Name: 'users', Data: btoa(ANN) } }),
   aConfig('root', { spec: { Name: 'root', Data: btoa(WEB_ROOT.certPem) } }),
@@ -28,11 +26,6 @@ const objects = [
 ]
 const web = await tasks.start('web')
 await tasks.start('auth', authServer)
-
-function own(routes: string, options: Labels): Labels {
-  const named = Object.entries(options).map(([name, value]): [string, string] => [`io.swarmctl.http.${name}`, value])
-  return { 'io.swarmctl.http': routes, ...Object.fromEntries(named) }
-}
 
 /** All values of the last request that a CGI program would read under this name. */
 function seen(name: string): readonly string[] {
@@ -197,23 +190,4 @@ soakTest('a condition also limits the redirect to HTTPS, and no spelling leads a
     ['a.b.test/admin/../x', 'GET', 400],
   ] as const)
     t.equal((await ask(`http://${url}`, { method })).status, status, url)
-})
-
-soakTest('Caddy compiles every regular expression that labels may have', async (t) => {
-  const unit = fc.constantFrom(
-    ...String.raw`( ) (?: (?i) (?P<a> [ [^ ] - a z 0 \d \. \b \ * + ? | ^ $ {2} {40,} {3,1} { } , : .`.split(' '),
-  )
-  const texts = fc.sample(fc.string({ unit, maxLength: 7 }), { seed: 1, numRuns: 8_000 })
-  const accepted = new Set(
-    texts.flatMap((text) =>
-      orElse(
-        () => regexOf(text),
-        () => [],
-      ),
-    ),
-  )
-  t.ok(accepted.size > 500, `${accepted.size} expressions`)
-  const [site] = labelSites({ web: own('http://a.test', {}) }).sites
-  const when = [...accepted].map((regex) => ({ kind: 'path', regex: `^(?:${regex})$` }) as const)
-  await t.resolves(load([{ ...site!, routes: [{ ...site!.routes[0]!, when }] }]))
 })

@@ -8,6 +8,7 @@ import t from 'tap'
 import { HELD_ADDRESS, HELD_PREFIX } from '../../src/api/networks/backend-address.ts'
 import type { Labels } from '../../src/api/spec.ts'
 import { labelSites } from '../support/label-sites.ts'
+import { own as routed } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
 import { type Application, echo, type Received, type RecordingTask } from '../support/recording-tasks.ts'
@@ -23,10 +24,6 @@ const times = <T>(count: number, make: () => Promise<T>): Promise<T[]> =>
 const seen = async (url: string, asked?: Asked): Promise<Received> =>
   JSON.parse((await ask(url, asked)).body) as Received
 const arrivals = (url: string): number => tasks.received.filter((one) => one.url === url).length
-const routed = (routes: string, options: Labels = {}): Labels => ({
-  [HTTP]: routes,
-  ...Object.fromEntries(Object.entries(options).map(([name, value]) => [`${HTTP}.${name}`, value])),
-})
 
 /** Three tasks, each with an open connection from the proxy if `isWarm`. They crash or hang up as the path says. */
 async function fragile(service: string, isWarm: boolean): Promise<readonly RecordingTask[]> {

@@ -14,7 +14,7 @@ function Counter:http_headers(txn, message)
 end
 
 function Counter:http_payload(txn, message)
-  self.left = self.left - message:input()
+  self.left = self.left - #(message:body() or '')
   if self.left >= 0 then return nil end
   txn:unset_var('txn.edits')
   txn:done({ status = 413, body = 'Content Too Large\n', headers = { ['content-type'] = { 'text/plain; charset=utf-8' } } })

@@ -14,7 +14,7 @@ collectgarbage('generational')
 local stop_counting = debug.sethook
 
 local function report(message)
-  io.stderr:write('[ALERT] the script has failed: ', debug.traceback(message, 2), '\n')
+  io.stderr:write('[ALERT] a request has failed: ', tostring(message), '\n')
 end
 
 -- An action gets the request's state, and returns an answer if it has one.
