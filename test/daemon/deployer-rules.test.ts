@@ -476,12 +476,17 @@ t.test("a deployer may mount exactly the stack's folders from Compose", async (t
     folder('./seen', '/root/shop/seen', { IsReadOnly: true }),
     folder('./site', '/root/shop/site', { IsLocking: true }),
     folder('./link', '/root/shop/link', { RealPath: '/etc' }),
+    folder('./etc', '/root/shop/etc', { RealPath: '/etc', LastLink: '/root/shop/etc' }),
+    folder('./proc', '/root/shop/proc', { RealPath: '/proc' }),
+    folder('./var/run', '/root/shop/var/run', { RealPath: '/var/run', LastLink: '/root/shop/var' }),
+    folder('./moved', '/root/shop/moved', { RealPath: '/root/disk/moved', LastLink: '/root/shop' }),
     folder('./gone', '/root/shop/gone', { IsInVolume: true }),
     folder('~/.ssh', '/root/.ssh'),
   ]
   await accepted(t, api.admin.ask('POST', '/swarmd/stacks/shop/moved-in', { body: { Folders } }))
   await accepted(t, create(api, 'service', shop('own', bind('/root/shop/data'))))
-  for (const name of ['data/sub', 'other', 'seen', 'site', 'link', 'gone', '../.ssh'])
+  await accepted(t, create(api, 'service', shop('moved', bind('/root/shop/moved'))))
+  for (const name of ['data/sub', 'other', 'seen', 'site', 'link', 'etc', 'proc', 'var/run', 'gone', '../.ssh'])
     await refused(t, api, 'bind-mount', () =>
       create(api, 'service', shop('new', bind(posix.resolve('/root/shop', name)))),
     )

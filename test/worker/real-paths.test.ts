@@ -3,6 +3,7 @@
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { lastLink } from '../../src/lib/files/resolved.ts'
 import { requireRealPaths } from '../../src/worker/docker/require-real-paths.ts'
 
 t.test('only the recorded link counts, and on another node also one above the project', async (t) => {
@@ -12,6 +13,7 @@ t.test('only the recorded link counts, and on another node also one above the pr
   symlinkSync(at('other'), at('disk/shop/link'))
   symlinkSync(at('missing'), at('disk/shop/dangling'))
   mkdirSync(at('plain'))
+  t.same(await Promise.all(['srv/shop/data', 'srv/shop/dangling/x', 'plain'].map(at).map(lastLink)), [at('srv'), at('srv/shop/dangling'), undefined])
   const check = (name: string, realPath: string, root?: string): Promise<void> =>
     requireRealPaths([{ path: at(name), realPath: at(realPath), ...(root && { root: at(root) }) }])
   await t.resolves(check('srv/shop/data', 'disk/shop/data'))

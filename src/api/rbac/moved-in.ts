@@ -1,5 +1,6 @@
 // What the cluster remembers of a project that Docker Compose has run on its nodes. It lies in the stack's record, so it outlives `down`.
 
+import { posix } from 'node:path'
 import { always, type Decoder, flag, list, object, text, texts, uint32 } from '../validation/decode.ts'
 
 /** Also the body and the answer of `/swarmd/stacks/{id}/moved-in`. A request replaces the fields that it has. */
@@ -28,6 +29,8 @@ export interface ComposeFolder {
   readonly NodeID: string
   /** `Path` on that node, without symbolic links */
   readonly RealPath: string
+  /** as in `NodePathJson` */
+  readonly LastLink?: string | undefined
   /** as in `VolumeSource`, so that `up` knows the folder under a new name */
   readonly FolderID: string
   readonly IsFile: boolean
@@ -46,6 +49,12 @@ export interface ComposeFolder {
    * stays until the user removes or dismisses it.
    */
   readonly Leftover?: { readonly NodeID: string; readonly IsDue: boolean }
+}
+
+/** The folder above the part of the path that the project names. */
+export function rootOf({ Name, Path }: ComposeFolder): string {
+  const named = Name.split('/').filter((part) => !['.', '..', '~'].includes(part))
+  return posix.resolve(Path, ...named.map(() => '..'))
 }
 
 /** A range of ports that Compose's containers had published on a node. They are open only there (api/projects/limited-ports.ts). */
@@ -74,6 +83,7 @@ const folderDecoder: Decoder<ComposeFolder> = object<Omit<ComposeFolder, 'Volume
   Path: always(text, ''),
   NodeID: always(text, ''),
   RealPath: always(text, ''),
+  LastLink: text,
   FolderID: always(text, ''),
   IsFile: always(flag, false),
   IsReadOnly: always(flag, false),

@@ -192,6 +192,8 @@ export interface NodePathJson {
   readonly Path: string
   /** without symbolic links */
   readonly RealPath: string
+  /** the longest start of `Path` that is a symbolic link; absent if there is none */
+  readonly LastLink?: string | undefined
   readonly IsFile: boolean
   /** also if it is missing */
   readonly IsEmpty: boolean

@@ -1,7 +1,8 @@
 // The exceptions of a stack: how each kind is written, and what it allows.
 
 import { LIMITS } from '../../api/limits.ts'
-import type { ComposeFolder } from '../../api/rbac/moved-in.ts'
+import { isWithin } from '../../api/mounts/bind-sources.ts'
+import { type ComposeFolder, rootOf } from '../../api/rbac/moved-in.ts'
 import type { Exceptions } from '../../api/rbac/records.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { CodedError } from '../../lib/errors.ts'
@@ -117,9 +118,12 @@ export function allowsFolder({ folders }: Exceptions, source: string, isReadOnly
 }
 
 /** A folder inside the project is the project's own, also below /root. One outside it, such as `~/.ssh`, has the usual rules. */
-export function mayBeAllowed({ Name, Path, RealPath, IsReadOnly }: ComposeFolder): boolean {
+export function mayBeAllowed(folder: ComposeFolder): boolean {
+  const { Name, Path, RealPath, LastLink, IsReadOnly } = folder
   const isSafe = (path: string): boolean => !reachProblem(path, !IsReadOnly)
-  const isOwn = (Name === '.' || Name.startsWith('./')) && RealPath.endsWith(Name.slice(1))
+  // A link at or above the project's folder takes the whole project along. One below it may lead anywhere.
+  const staysInside = LastLink ? isWithin(rootOf(folder), LastLink) : RealPath === Path
+  const isOwn = (Name === '.' || Name.startsWith('./')) && staysInside
   return isOwn || (isSafe(Path) && isSafe(RealPath))
 }
 

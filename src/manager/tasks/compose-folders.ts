@@ -1,11 +1,10 @@
 // The folders in which a project's data has stayed when it moved in from Compose. All tasks of the project share one such folder, as
 // Compose's containers did, so the rules for it are stricter than for a path that each node may have (folder-ties.ts).
 
-import { posix } from 'node:path'
 import { bindSources, isWithin } from '../../api/mounts/bind-sources.ts'
 import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
 import type { Task } from '../../api/objects.ts'
-import type { ComposeFolder } from '../../api/rbac/moved-in.ts'
+import { type ComposeFolder, rootOf } from '../../api/rbac/moved-in.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { RealPath } from '../../api/worker-task.ts'
@@ -26,11 +25,11 @@ export function heldComposeFolders(view: StoreView, slot: SlotSpec): readonly Co
 
 /** The value of `AssignmentMarks.realPaths`. */
 export function realPathsOf(view: StoreView, task: Task): readonly RealPath[] {
-  return boundFolders(view, task).map(({ Name, Path: path, RealPath: realPath, NodeID }) => ({
-    path,
-    realPath,
+  return boundFolders(view, task).map((folder) => ({
+    path: folder.Path,
+    realPath: folder.RealPath,
     // Another node may have links of its own above the project, such as /srv.
-    ...(NodeID !== task.nodeId && { root: rootOf(Name, path) }),
+    ...(folder.NodeID !== task.nodeId && { root: rootOf(folder) }),
   }))
 }
 
@@ -39,10 +38,4 @@ function boundFolders(view: StoreView, slot: SlotSpec): readonly ComposeFolder[]
   const folders = composeFolders(view, slot.serviceLabels[STACK_LABEL])
   const sources = folders.length > 0 ? bindSources(slot) : []
   return folders.filter(({ Path }) => sources.some(({ path }) => isWithin(path, Path)))
-}
-
-/** The folder above the part of the path that the project names. */
-function rootOf(name: string, path: string): string {
-  const named = name.split('/').filter((part) => !['.', '..', '~'].includes(part))
-  return posix.resolve(path, ...named.map(() => '..'))
 }

@@ -103,6 +103,7 @@ function entryOf(
     Path: folder.Path,
     NodeID: before?.NodeID ?? known.NodeID,
     RealPath: known.RealPath,
+    LastLink: known.LastLink,
     FolderID: known.FolderID,
     IsFile: known.IsFile,
     IsReadOnly: uses.every(({ mount }) => mount.read_only) && before?.IsReadOnly !== false,

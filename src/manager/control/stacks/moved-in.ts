@@ -73,10 +73,10 @@ export function checkStackName(stack: string): void {
 
 export function checkFolders(folders: readonly ComposeFolder[]): void {
   checkCount('folders from Compose in a project', LIMITS.composeFolders, folders.length)
-  for (const { Name, Path, RealPath, NodeID, FolderID } of folders) {
+  for (const { Name, Path, RealPath, NodeID, FolderID, LastLink = '' } of folders) {
     if (
       [Name, Path, RealPath, NodeID].some((text) => text === '' || text.length > MAX_PATH_LENGTH) ||
-      FolderID.length > MAX_PATH_LENGTH ||
+      [FolderID, LastLink].some((text) => text.length > MAX_PATH_LENGTH) ||
       !Path.startsWith('/')
     )
       throw invalidArgument(

@@ -9,7 +9,7 @@ import { withinTime } from '../../../../lib/async/within-time.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { folderIdOf } from '../../../../lib/files/folder-id.ts'
 import { orIfAbsent } from '../../../../lib/files/or-if-absent.ts'
-import { resolved } from '../../../../lib/files/resolved.ts'
+import { lastLink, resolved } from '../../../../lib/files/resolved.ts'
 import type { Clock } from '../../../../lib/time/clock.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { BindProbe } from '../../../../worker/docker/bind-probe.ts'
@@ -100,9 +100,10 @@ function pathsOf({ query }: Call): readonly string[] {
 
 async function identify(Path: string): Promise<Omit<NodePathJson, 'Node' | 'NodeID'>> {
   const [RealPath, stats] = await Promise.all([resolved(Path), orIfAbsent(stat(Path), undefined)])
-  if (!stats) return { Path, RealPath, IsFile: false, IsEmpty: true, FolderID: '' }
+  const LastLink = await lastLink(Path)
+  if (!stats) return { Path, RealPath, LastLink, IsFile: false, IsEmpty: true, FolderID: '' }
   const IsEmpty = stats.isDirectory() ? await isEmpty(Path) : stats.size === 0
-  return { Path, RealPath, IsFile: stats.isFile(), IsEmpty, FolderID: folderIdOf(Path) }
+  return { Path, RealPath, LastLink, IsFile: stats.isFile(), IsEmpty, FolderID: folderIdOf(Path) }
 }
 
 /** A node that lacks a path or does not answer has no entry. */
