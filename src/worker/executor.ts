@@ -10,7 +10,7 @@ import type { LogOptions } from '../api/logs/log-options.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
 import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
 import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
-import type { AssignedTask } from '../api/worker-task.ts'
+import type { AssignedTask, RealPath } from '../api/worker-task.ts'
 import { CodedError } from '../lib/errors.ts'
 import type { TaskCopies } from './written/task-copies.ts'
 
@@ -224,14 +224,19 @@ export interface Executor {
   /**
    * Starts a created container, without waiting until it is healthy. Does nothing if the container was started before. If the engine
    * refuses, the watcher first gets the container with its exit code: 126 or 127 for a bad command, otherwise 128.
+   * @param realPaths the task's. They are checked again here, because the engine follows links at each start.
    */
-  start(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
+  start(container: ObservedContainer, signal: AbortSignal, realPaths?: readonly RealPath[]): Promise<ObservedContainer>
   /** Why an ended container must not start again; undefined if it may. */
   restartObstacle(container: ObservedContainer, facts: RestartFacts): Promise<RestartObstacle | undefined>
   /** Restores the files and networks that an ended container has lost in a boot. Call this before `restart`; a second call does no harm. */
   prepareResume(resolved: ResolvedTask, container: ObservedContainer, signal: AbortSignal): Promise<void>
   /** Starts an ended container again, as `start` does. Its `post_start` and `pre_stop` hooks then count as not run. */
-  restart(container: ObservedContainer, signal: AbortSignal): Promise<ObservedContainer>
+  restart(
+    container: ObservedContainer,
+    signal: AbortSignal,
+    realPaths?: readonly RealPath[],
+  ): Promise<ObservedContainer>
   /** Whether the process of a container that was last seen running still exists; undefined if unknown. Works while the engine is down. */
   runs(container: ObservedContainer): boolean | undefined
   /** Where the container listens now. undefined if it does not run or its process is not visible. Never throws. */

@@ -105,8 +105,6 @@ export class DockerExecutor implements Executor {
   readonly #proxies: ProxyAdmin
   /** Ids of tasks that are only on overlay networks. Their containers need no `#adaptToOtherNetworks` after their start. */
   readonly #withOneGateway = new Set<string>()
-  /** by task id; the engine follows links only when it starts the container */
-  readonly #realPaths = new Map<string, readonly RealPath[]>()
   readonly #exits: EngineExits
   readonly #paused: PausedContainers
   readonly #tracker: ContainerTracker
@@ -257,9 +255,7 @@ export class DockerExecutor implements Executor {
     if (!asked.Image) throw taskFailed('dockerexec: image required')
     const spec = expandContainerSpec(resolved, httpRole === 'proxy' ? proxyContainerSpec(asked) : asked)
     checkFeatures(spec, await this.#engine.apiVersion())
-    const { id, realPaths } = resolved.task
-    await requireRealPaths(realPaths)
-    if (realPaths) this.#realPaths.set(id, realPaths)
+    await requireRealPaths(resolved.task.realPaths)
     return spec
   }
 
@@ -276,16 +272,19 @@ export class DockerExecutor implements Executor {
     this.#networkFiles.forget(taskId)
     this.#requests.forget(taskId)
     this.#withOneGateway.delete(taskId)
-    this.#realPaths.delete(taskId)
     this.#logOptions.forget(taskId)
   }
 
-  async start(container: ObservedContainer, signal?: AbortSignal): Promise<ObservedContainer> {
+  async start(
+    container: ObservedContainer,
+    signal?: AbortSignal,
+    realPaths?: readonly RealPath[],
+  ): Promise<ObservedContainer> {
     const { containerId, taskId } = container
     const started = this.#tracker.starting(containerId)
     try {
       await this.#files.refresh(taskId)
-      await requireRealPaths(this.#realPaths.get(taskId))
+      await requireRealPaths(realPaths)
       await this.#requests.start(container)
       const [now] = await Promise.all([
         this.#tracker.inspect(containerId),
@@ -325,9 +324,13 @@ export class DockerExecutor implements Executor {
     await this.#maker.rewriteFiles(resolved, spec, networks, { containerId, isNew })
   }
 
-  async restart(container: ObservedContainer, signal?: AbortSignal): Promise<ObservedContainer> {
+  async restart(
+    container: ObservedContainer,
+    signal?: AbortSignal,
+    realPaths?: readonly RealPath[],
+  ): Promise<ObservedContainer> {
     await this.#hooks.reset(container.taskId)
-    return this.start(container, signal)
+    return this.start(container, signal, realPaths)
   }
 
   /**

@@ -145,7 +145,7 @@ export class StepRunner {
           awaits({ For: 'volume-data' })
           if (entry.task && step.kind === 'start') await volumes?.beginWriting(entry.task)
           awaits({ For: 'container' })
-          return executor[step.kind](step.container, signal)
+          return executor[step.kind](step.container, signal, entry.task?.realPaths)
         }
         awaits({ For: 'container' })
         const started = await (entry.server?.startAlone(start) ?? start())
