@@ -12,7 +12,7 @@ import { countText } from '../../lib/text/count-text.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import type { StoreView } from '../store/types.ts'
 import { lacksContents } from '../tasks/bind-data.ts'
-import { heldComposeFolders } from '../tasks/compose-folders.ts'
+import { foldersOfStack, heldComposeFolders } from '../tasks/compose-folders.ts'
 import { nodeSuitsService } from '../tasks/constraint.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
@@ -82,7 +82,7 @@ function newHome(view: StoreView, stack: string, { Path, NodeID }: ComposeFolder
 
 /** The records that the stack claims of the folder or, without any, of the nearest one around it. */
 function recordsAround(view: StoreView, stack: string, path: string): readonly Volume[] {
-  const paths = (view.byName('stack', stack)?.movedIn?.Folders ?? []).map(({ Path }) => Path)
+  const paths = foldersOfStack(view, stack).map(({ Path }) => Path)
   const around = paths.filter((one) => isWithin(path, one)).sort((a, b) => b.length - a.length)
   const claimedAt = (one: string): readonly Volume[] =>
     view.volumesNamed(one).filter(({ slots }) => slots.some((claim) => isClaimOf(stack, claim)))

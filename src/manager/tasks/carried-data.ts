@@ -8,12 +8,13 @@ import type { ServiceSpec } from '../../api/spec.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { fileVolume, folderVolume } from '../../api/volumes/project-names.ts'
 import type { StoreView } from '../store/types.ts'
+import { foldersOfStack } from './compose-folders.ts'
 import { slotOf } from './mount-settings.ts'
 
 /** Names the outdated side that the slot mounts, and where its data is now; undefined if it mounts none. */
 export function outdatedSide(view: StoreView, slot: SlotSpec): string | undefined {
   const stack = slot.serviceLabels[STACK_LABEL]
-  const folders = (stack === undefined ? undefined : view.byName('stack', stack)?.movedIn?.Folders) ?? []
+  const folders = foldersOfStack(view, stack)
   // A client of 0.9.0 knows no carry, and would put an empty volume in the folder's place.
   const volumeOf = ({ Name, IsFile, Volume }: ComposeFolder): string =>
     Volume || `${stack}_${(IsFile ? fileVolume : folderVolume)(Name)}`

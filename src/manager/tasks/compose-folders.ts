@@ -10,9 +10,13 @@ import { labelledToStay } from '../../api/volumes/labels.ts'
 import type { RealPath } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 
+/** Also those whose data is in a volume by now. */
+export function foldersOfStack(view: StoreView, stack: string | undefined): readonly ComposeFolder[] {
+  return (stack === undefined ? undefined : view.byName('stack', stack)?.movedIn?.Folders) ?? []
+}
+
 export function composeFolders(view: StoreView, stack: string | undefined): readonly ComposeFolder[] {
-  const all = stack === undefined ? undefined : view.byName('stack', stack)?.movedIn?.Folders
-  return all?.filter(({ IsInVolume }) => !IsInVolume) ?? []
+  return foldersOfStack(view, stack).filter(({ IsInVolume }) => !IsInVolume)
 }
 
 /** The folders that keep the slot on their node. Only the service's own label lets it go: that of the cluster is for paths of the nodes. */

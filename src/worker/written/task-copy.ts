@@ -131,10 +131,9 @@ export class TaskCopy {
   /**
    * Stores the task's changes in the volume.
    * @param volume creates the volume, and returns its directory
-   * @returns whether there were any
    * @throws {CodedError} after the others, if one could not be stored
    */
-  async give(volume: () => Promise<string>, nowMs: number): Promise<boolean> {
+  async give(volume: () => Promise<string>, nowMs: number): Promise<void> {
     let place: Promise<{ readonly directory: string; readonly names: Set<string> }> | undefined
     let hasGiven = false
     let failure: unknown
@@ -181,7 +180,6 @@ export class TaskCopy {
     }
     if (hasGiven) await this.#store()
     if (failure) throw failure
-    return hasGiven
   }
 
   /** Brings in the versions of the volume that this copy lacks. Once the task is up, its rollback and choice become final in the volume. */

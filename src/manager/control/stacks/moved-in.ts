@@ -1,15 +1,14 @@
 // Stores what an admin's `up` has found of a project under Docker Compose.
 
-import { isDeepStrictEqual } from 'node:util'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
 import type { ComposeFolder, ComposeGuard, ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import { stacksProblem } from '../../../api/rbac/user-json.ts'
 import { invalidArgument, refusal } from '../../../api/validation/refusal.ts'
 import { checkCount } from '../../../api/validation/sizes.ts'
-import { scopeOf } from '../../rbac/rules/violation.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
-import { storingStack } from '../../store/stack-record.ts'
+import { foldersOfStack } from '../../tasks/compose-folders.ts'
+import { storingMovedIn } from '../../volumes/records/compose-folder-edits.ts'
 import type { ControlContext } from '../context.ts'
 
 const MAX_PATH_LENGTH = 1_024
@@ -23,15 +22,10 @@ export async function noteMovedIn(context: ControlContext, stack: string, given:
   checkPorts(given.Ports ?? [])
   checkGuards(given.Guards ?? [])
   await proposeCurrent(context, (view) => {
-    const before = view.byName('stack', stack)?.movedIn ?? {}
-    const movedIn = {
-      ...before,
-      ...given,
-      ...(given.Folders && { Folders: given.Folders.map((one) => withCarry(one, before)) }),
-    }
-    if (isDeepStrictEqual(movedIn, before)) return undefined
-    const record = { name: stack, exceptions: scopeOf(view, stack).exceptions, movedIn }
-    return storingStack(view, record, context.objectId, context.clock.wallMs())
+    const Folders = given.Folders?.map((one) => withCarry(one, foldersOfStack(view, stack)))
+    const fields = { ...given, ...(Folders && { Folders }) }
+    const changes = storingMovedIn(view, stack, fields, context.objectId, context.clock.wallMs())
+    return changes.length > 0 ? changes : undefined
   })
 }
 
@@ -54,8 +48,8 @@ function checkGuards(guards: readonly ComposeGuard[]): void {
 }
 
 /** A client that has read the record before a carry must not undo it. But it may give up a folder for an empty volume. */
-function withCarry(given: ComposeFolder, { Folders = [] }: MovedIn): ComposeFolder {
-  const stored = Folders.find(({ Name, Path }) => Name === given.Name && Path === given.Path)
+function withCarry(given: ComposeFolder, folders: readonly ComposeFolder[]): ComposeFolder {
+  const stored = folders.find(({ Name, Path }) => Name === given.Name && Path === given.Path)
   if (stored?.Volume === undefined || (given.IsInVolume && !stored.IsInVolume)) return given
   return {
     ...stored,

@@ -14,7 +14,8 @@ import type { FoundSource, SourceQuery } from '../../../api/volumes/carry.ts'
 import { fileVolume, folderVolume } from '../../../api/volumes/project-names.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
-import { foldersOfStack, storingFolders, withoutLeftover } from '../records/compose-folder-edits.ts'
+import { foldersOfStack } from '../../tasks/compose-folders.ts'
+import { storingFolders, withoutLeftover } from '../records/compose-folder-edits.ts'
 import { isKept } from '../records/volume-users.ts'
 
 export function sourceQueries(view: StoreView, node: Node): readonly SourceQuery[] {

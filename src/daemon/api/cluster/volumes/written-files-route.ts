@@ -4,7 +4,8 @@ import { writtenFiles } from '../../../../manager/control/stacks/written-files.t
 import type { VolumeAccess } from '../../cluster-access.ts'
 import { sendJson } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
-import { controlOf, type ServerContext } from '../../server-context.ts'
+import type { ServerContext } from '../../server-context.ts'
+import { maintenanceOf } from './volume-routes.ts'
 
 export function writtenFilesRoute(server: ServerContext<VolumeAccess>): Route {
   return leaderRoute(
@@ -17,9 +18,6 @@ export function writtenFilesRoute(server: ServerContext<VolumeAccess>): Route {
       purpose: "Lists the project's mounted files that its tasks have changed.",
       answer: 'WrittenFilesJson',
     },
-    async (call, state) => {
-      const context = { ...controlOf(server, state, call), ...server.cluster.volumeLoops(), signal: call.signal }
-      sendJson(call, 200, await writtenFiles(context, call.id))
-    },
+    async (call, state) => sendJson(call, 200, await writtenFiles(maintenanceOf(server, state, call), call.id)),
   )
 }
