@@ -2,11 +2,16 @@
 
 import t from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
+import { keptFoldersOfOthers } from '../../src/api/projects/kept-folders.ts'
 import type { ComposeFolder, MovedIn } from '../../src/api/rbac/moved-in.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
 import { departedText } from '../../src/cli/commands/up/lift-guard.ts'
 import { departedData } from '../../src/manager/control/stacks/departed-data.ts'
+import { NO_EXCEPTIONS } from '../../src/manager/rbac/exceptions.ts'
 import { Store } from '../../src/manager/store/store.ts'
+import { stacksOfFolder } from '../../src/manager/tasks/compose-folders.ts'
 import { aNode, UNSTORED } from '../support/objects.ts'
 
 const CLAIMED = { slots: [{ service: 'shop_db', serviceId: 'db', slot: 1, stack: 'shop' }] }
@@ -16,7 +21,7 @@ const PATH = '/srv/shop/pgdata'
 function volume(nodeId: string, Name: string, over: Partial<Volume> = {}): Volume {
   const lists = { slots: [], copies: [], leftBehind: [], copyRequests: [] }
   const state = { storage: 'plain', presence: 'present', stamp: '', usedAt: '', sizeBytes: 1 } as const
-  const spec = { Name, Labels: {} }
+  const spec = { Name, Labels: { [STACK_LABEL]: 'shop' } }
   return { kind: 'volume', id: `${nodeId}-${Name}`, meta: UNSTORED, spec, nodeId, ...lists, ...state, ...over }
 }
 
@@ -29,10 +34,15 @@ const folder = (IsInVolume: boolean): MovedIn => ({
   Folders: [{ Name: './pgdata', Path: PATH, NodeID: 'n1', IsInVolume } as ComposeFolder],
 })
 
+const WRITTEN = {
+  Files: [{ Volume: 'shop_app.written.1', Target: '/conf', Path: 'users.json', Agreed: [] }],
+  SilentNodes: ['n2'],
+}
+
 function departed(movedIn: MovedIn, ...volumes: readonly Volume[]) {
   const store = new Store()
   store.apply(1, 0, [[aNode('n1'), aNode('n2'), ...volumes].map((object) => ({ kind: 'create', object }) as const)])
-  return departedData(store, 'shop', movedIn).map(({ data }) => data)
+  return departedData(store, 'shop', movedIn, WRITTEN).map(({ data }) => data)
 }
 
 t.test('a volume has left if its record is on another node, or on its way there', async (t) => {
@@ -73,7 +83,8 @@ t.test('an anonymous volume has left while its copy exists', async (t) => {
 
 t.test("the project's folder lacks what a replica has written to its mounted files", async (t) => {
   const data = departed(had(PATH), volume('n1', 'shop_app.written.1'), volume('n2', 'shop_app.written.2'))
-  t.strictSame(data, [{ Kind: 'written', Name: 'shop_app' }])
+  t.strictSame(data, [{ Kind: 'written', Name: 'shop_app', Paths: ['/conf/users.json'] }])
+  t.match(departedText('shop', [], data), 'shop_app has changed /conf/users.json,')
   t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [
     'swarmctl up',
     '# for each changed file or folder: swarmctl compose cp app:PATH ./PATH',
@@ -91,4 +102,43 @@ t.test('the advice copies an anonymous volume back only after the services have 
     `swarmctl volume restore -i shop_anon.tar n1/${ANONYMOUS}`,
     'swarmctl down --lift-guard',
   ])
+})
+
+t.test(
+  'written files count only with contents that the service has still had, or if their node is silent',
+  async (t) => {
+    t.strictSame(departed(had(PATH), volume('n1', 'shop_app.written.2')), [], 'only a mode or owner')
+    t.strictSame(departed(had(PATH), volume('n1', 'shop_app.written.1', { keptTargets: ['/other'] })), [], 'given up')
+    t.strictSame(departed(had(PATH), volume('n2', 'shop_app.written.2', { keptTargets: [] })), [])
+    t.strictSame(departed(had(PATH), volume('n2', 'shop_app.written.2')), [
+      { Kind: 'written', Name: 'shop_app', Paths: [] },
+    ])
+  },
+)
+
+t.test('a folder of a removed node counts while another node has the guard', async (t) => {
+  const Folders = folder(true).Folders!.map((one) => ({ ...one, NodeID: 'removed' }))
+  t.match(departed({ ...had('other'), Folders }), [{ Kind: 'in volume', Name: './pgdata' }])
+})
+
+t.test('nothing of the stack shop_x counts for shop', async (t) => {
+  const spec = { Name: 'shop_x_app.written.1', Labels: { [STACK_LABEL]: 'shop_x' } }
+  t.strictSame(departed(had(PATH), volume('n2', spec.Name, { spec })), [])
+  const slots = [{ service: 'shop_x_db', serviceId: '', slot: 1 }]
+  const store = new Store()
+  const stack = {
+    kind: 'stack',
+    id: 's',
+    meta: UNSTORED,
+    name: 'shop_x',
+    exceptions: NO_EXCEPTIONS,
+    movedIn: folder(false),
+  } as const
+  store.apply(1, 0, [[{ kind: 'create', object: stack }]])
+  const Stacks = stacksOfFolder(store, volume('n1', PATH, { slots }))
+  const listed = [{ Name: PATH, Source: {}, Slots: ['shop_x_db.1'], Stacks } as unknown as VolumeJson]
+  t.same(
+    ['shop', 'shop_x'].map((name) => keptFoldersOfOthers(name, PATH, listed).length),
+    [1, 0],
+  )
 })

@@ -107,3 +107,12 @@ t.test('only a new choice between two versions replaces the task', async (t) => 
   t.ok(await replaces({ [LABEL]: '{"/users":"send"}' }))
   t.notOk(await replaces({}))
 })
+
+t.test('the volume remembers which mounts its service has last kept', async (t) => {
+  const c = await start(spec())
+  await reportWrite(c, inSlot(c, 1))
+  t.same(record(c, 'n1', 'db.written.1').keptTargets, ['/users'])
+  await c.update('db', (own) => ({ ...own, TaskTemplate: { ContainerSpec: { Image: 'ok' } } }))
+  await places(c)
+  t.same(record(c, 'n1', 'db.written.1').keptTargets, [])
+})

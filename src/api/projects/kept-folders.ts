@@ -10,10 +10,9 @@ export function keptFoldersOfOthers(
   path: string,
   volumes: readonly VolumeJson[],
 ): readonly VolumeJson[] {
-  const isOwn = (slot: string): boolean => slot.startsWith(`${stack}_`)
   return volumes.filter(
-    ({ Name, Source, Slots }) =>
-      isFolder(Name) && Source && Slots.length > 0 && !Slots.some(isOwn) && overlaps(Name, path),
+    ({ Name, Source, Slots, Stacks = [] }) =>
+      isFolder(Name) && Source && Slots.length > 0 && !Stacks.includes(stack) && overlaps(Name, path),
   )
 }
 

@@ -25,6 +25,8 @@ export interface VolumeJson {
     | 'diverged'
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
+  /** Only for a folder that projects have kept from Compose: the stacks that claim it. */
+  readonly Stacks?: readonly string[]
   /** where each service has last mounted the volume, if that is known */
   readonly Targets: Readonly<Record<string, string>>
   /** the image with which each service has last used the volume */

@@ -15,6 +15,8 @@ export interface VolumeRecord {
   readonly storage: VolumeStorage
   /** `expected`: a task will create the volume. `missing`: somebody has removed the volume from its engine. */
   readonly presence: 'expected' | 'present' | 'missing'
+  /** Only for a volume of written files: the paths in the container whose changes the service's last spec has kept. */
+  readonly keptTargets?: readonly string[]
   /** A random id that the node stores beside the data, to distinguish the volume from a later one of the same name. Empty if unknown. */
   readonly stamp: string
   /** Only while the volume is missing: true if its node has different or older data under the same name. */

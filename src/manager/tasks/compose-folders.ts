@@ -3,10 +3,11 @@
 
 import { bindSources, isWithin } from '../../api/mounts/bind-sources.ts'
 import type { SlotSpec } from '../../api/mounts/data-mounts.ts'
-import type { Task } from '../../api/objects.ts'
+import type { Task, Volume } from '../../api/objects.ts'
 import { type ComposeFolder, rootOf } from '../../api/rbac/moved-in.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { labelledToStay } from '../../api/volumes/labels.ts'
+import { isClaimOf } from '../../api/volumes/record.ts'
 import type { RealPath } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
 
@@ -17,6 +18,15 @@ export function foldersOfStack(view: StoreView, stack: string | undefined): read
 
 export function composeFolders(view: StoreView, stack: string | undefined): readonly ComposeFolder[] {
   return foldersOfStack(view, stack).filter(({ IsInVolume }) => !IsInVolume)
+}
+
+/** A claim from before its service's first task names no stack, so the stacks' own records must have the folder then. */
+export function stacksOfFolder(view: StoreView, { spec, slots }: Volume): readonly string[] {
+  const having = view
+    .list('stack')
+    .flatMap(({ name }) => (composeFolders(view, name).some(({ Path }) => Path === spec.Name) ? name : []))
+  const named = slots.flatMap((claim) => claim.stack ?? having.filter((stack) => isClaimOf(stack, claim)))
+  return [...new Set(named)].filter((stack) => stack !== '')
 }
 
 /** The folders that keep the slot on their node. Only the service's own label lets it go: that of the cluster is for paths of the nodes. */

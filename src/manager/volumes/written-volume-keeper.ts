@@ -1,6 +1,8 @@
 // Ties a replica to its volume of changed project files, once its node has reported some (api/mounts/written-volume.ts). A successor that
 // has gone to another node meanwhile gets the mount too, and so counts as misplaced. The controller's keys are service ids.
 
+import { isDeepStrictEqual } from 'node:util'
+import { keptMounts } from '../../api/mounts/written-files.ts'
 import {
   hasWrittenVolume,
   withWrittenVolume,
@@ -8,12 +10,12 @@ import {
   writtenVolumeMount,
   writtenVolumeName,
 } from '../../api/mounts/written-volume.ts'
-import type { Task } from '../../api/objects.ts'
+import type { Service, Task } from '../../api/objects.ts'
 import type { Controller, Decision, ReconcileContext } from '../loop/controller.ts'
 import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../store/types.ts'
 import { hasEnded } from '../tasks/slots.ts'
 import { withWrittenSlots } from '../tasks/written-slots.ts'
-import { bindVolumes } from './claims/binding.ts'
+import { bindVolumes, updated } from './claims/binding.ts'
 import { volumeOfSlot } from './records/volume-users.ts'
 
 export class WrittenVolumeKeeper implements Controller {
@@ -42,6 +44,8 @@ export class WrittenVolumeKeeper implements Controller {
     if (claim.length > 0) return { transactions: [claim] }
     const noted = withWrittenSlots(view, service)
     if (noted !== service) return { transactions: [[updateTo(noted)]] }
+    const targets = targetChanges(view, service)
+    if (targets.length > 0) return { transactions: [targets] }
     const tied = tasks.filter((task) => !hasEnded(task) && service.writtenSlots?.includes(task.slot))
     return { transactions: tied.map(withMount).filter(({ length }) => length > 0) }
   }
@@ -50,6 +54,15 @@ export class WrittenVolumeKeeper implements Controller {
 /** A report counts once. Otherwise an old task would bring back the record of a volume that the user has removed. */
 function isNews({ status, spec }: Task): boolean {
   return status.hasWrittenFiles === true && !hasWrittenVolume(spec.ContainerSpec)
+}
+
+/** When the service is gone, only this tells the files that it still had from those that the user has given up. */
+function targetChanges(view: StoreView, { spec, writtenSlots = [] }: Service): Transaction {
+  const keptTargets = keptMounts(spec.TaskTemplate?.ContainerSpec, spec.Labels).map(({ path }) => path)
+  return writtenSlots
+    .flatMap((slot) => view.volumesNamed(writtenVolumeName({ serviceName: spec.Name ?? '', slot })))
+    .filter((volume) => !isDeepStrictEqual(volume.keptTargets, keptTargets))
+    .map((volume) => updated(volume, { keptTargets }))
 }
 
 /** The surveyor claims only for tasks that run, and this one may have written just before its end. */

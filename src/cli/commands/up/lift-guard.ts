@@ -4,6 +4,7 @@ import type { DepartedData, EngineGuard, LiftedGuardJson, NodeGuardJson } from '
 import type { InfoJson } from '../../../api/responses/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
+import { someOf } from '../../../lib/text/some-of.ts'
 import type { Context } from '../../command.ts'
 import { guardPath, readMovedIn } from '../../docker/moved-in.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
@@ -116,7 +117,7 @@ function placeText(data: DepartedData): string {
     case 'copied':
       return `an anonymous volume on ${data.Home} was copied to ${data.From}, which has changed since`
     case 'written':
-      return `${data.Name} has changed mounted files, and the project's folder lacks those changes`
+      return `${data.Name} has changed ${someOf(data.Paths, 20) || 'mounted files'}, and the project's folder lacks those changes`
     case 'in volume':
       return `${data.Name} is outdated, because its data is in a volume`
   }

@@ -1,6 +1,8 @@
 // Finds the data of a project that is no longer where Docker Compose had it, so that Compose would start on outdated data or none. Pure.
 
+import { posix } from 'node:path'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
+import type { WrittenFilesJson } from '../../../api/mounts/written-files.ts'
 import { writerOf } from '../../../api/mounts/written-volume.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { DepartedData } from '../../../api/projects/compose-guard.ts'
@@ -25,14 +27,17 @@ export interface Departure {
   readonly copy?: Volume
 }
 
-export function departedData(view: StoreView, stack: string, movedIn: MovedIn): readonly Departure[] {
-  const { Guards = [], Folders = [] } = movedIn
-  const places = [
-    ...Guards.flatMap(({ NodeID, Mounts }) => Mounts.map((name) => ({ nodeId: NodeID, name }))),
-    ...Folders.map(({ NodeID, Path }) => ({ nodeId: NodeID, name: Path })),
-  ].filter(({ nodeId }) => view.get('node', nodeId))
+/** @param files what the nodes have found in the stack's volumes of written files */
+export function departedData(
+  view: StoreView,
+  stack: string,
+  movedIn: MovedIn,
+  files: WrittenFilesJson,
+): readonly Departure[] {
+  const { Folders = [] } = movedIn
+  const places = placesOf(view, movedIn)
   const volumes = view.list('volume').filter((volume) => !isKept(volume))
-  const ofStack = volumes.filter(({ spec }) => spec.Labels[STACK_LABEL] === stack || spec.Name.startsWith(`${stack}_`))
+  const ofStack = volumes.filter((volume) => isOfStack(stack, volume))
   const departure = (place: Place): Departure | undefined => {
     const { nodeId, name } = place
     if (isAnonymousName(name)) {
@@ -52,11 +57,45 @@ export function departedData(view: StoreView, stack: string, movedIn: MovedIn): 
   const found = places
     .toSorted((a, b) => Number(isFolder(b.name)) - Number(isFolder(a.name)))
     .flatMap((place) => departure(place) ?? [])
-  const written = ofStack.flatMap(({ spec }): readonly Departure[] => {
-    const writer = writerOf(spec.Name)
-    return writer ? [{ data: { Kind: 'written', Name: writer.serviceName } }] : []
-  })
+  const written = writtenData(view, ofStack, files).map((data) => ({ data }))
   return [...new Map([...found, ...written].map((one) => [JSON.stringify(one.data), one])).values()]
+}
+
+/** A machine that joins again gets a new id, so a place on a removed node may be on any node that has the guard. */
+function placesOf(view: StoreView, { Guards = [], Folders = [] }: MovedIn): readonly Place[] {
+  const all = [
+    ...Guards.flatMap(({ NodeID, Mounts }) => Mounts.map((name) => ({ nodeId: NodeID, name }))),
+    ...Folders.map(({ NodeID, Path }) => ({ nodeId: NodeID, name: Path })),
+  ]
+  const present = all.filter(({ nodeId }) => view.get('node', nodeId))
+  const guarded = Guards.filter(({ NodeID }) => view.get('node', NodeID))
+  const removed = all.filter(({ name }) => !present.some((one) => one.name === name))
+  return [...present, ...removed.flatMap(({ name }) => guarded.map(({ NodeID }) => ({ nodeId: NodeID, name })))]
+}
+
+function isOfStack(stack: string, { spec, slots }: Volume): boolean {
+  const label = spec.Labels[STACK_LABEL]
+  return label === undefined ? slots.some((claim) => isClaimOf(stack, claim)) : label === stack
+}
+
+/** A changed mode or owner does not count, because the nodes list no such file. A volume whose node has not answered does. */
+function writtenData(
+  view: StoreView,
+  volumes: readonly Volume[],
+  { Files, SilentNodes }: WrittenFilesJson,
+): readonly DepartedData[] {
+  const pathsByService = new Map<string, readonly string[]>()
+  for (const { spec, nodeId, keptTargets } of volumes) {
+    const writer = writerOf(spec.Name)
+    if (!writer || keptTargets?.length === 0) continue
+    const own = Files.filter(({ Volume, Target }) => Volume === spec.Name && (keptTargets?.includes(Target) ?? true))
+    // A removed node is not asked, but a backup may have its files.
+    const isUnknown = !view.get('node', nodeId) || SilentNodes.includes(nodeName(view, nodeId))
+    if (own.length === 0 && !isUnknown) continue
+    const paths = own.map(({ Target, Path }) => posix.join(Target, Path))
+    pathsByService.set(writer.serviceName, [...(pathsByService.get(writer.serviceName) ?? []), ...paths])
+  }
+  return [...pathsByService].map(([Name, paths]) => ({ Kind: 'written', Name, Paths: [...new Set(paths)].sort() }))
 }
 
 /** The project's name for the folder at `path`, if it has a volume. `up` may have run in another checkout than Compose. */

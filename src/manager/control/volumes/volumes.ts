@@ -13,6 +13,7 @@ import { redactedText, storedObject, wholeView } from '../../rbac/scoped-view.ts
 import { find, findOptional } from '../../store/lookup.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
+import { stacksOfFolder } from '../../tasks/compose-folders.ts'
 import { leavingText } from '../../tasks/leaving.ts'
 import { isDown, isRunning, isStarting, mayRun } from '../../tasks/slots.ts'
 import { constraintAdvice } from '../../volumes/advice/constraint-advice.ts'
@@ -228,6 +229,7 @@ export function volumeRenderer(
       ...(volume.owner !== undefined && { Owner: volume.owner }),
       State: stateOf(view, volume, names.has(spec.Name)),
       Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
+      ...(volume.source && isFolder(spec.Name) && { Stacks: stacksOfFolder(view, volume) }),
       Images: Object.fromEntries(volume.slots.flatMap(({ service, image }) => (image ? [[service, image]] : []))),
       Targets: Object.fromEntries(volume.slots.flatMap(({ service, target }) => (target ? [[service, target]] : []))),
       CreatedAt: volume.meta.createdAt,

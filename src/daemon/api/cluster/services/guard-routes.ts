@@ -3,6 +3,7 @@
 
 import { LEVELS, requireLevel } from '../../../../api/feature-levels.ts'
 import { LIMITS } from '../../../../api/limits.ts'
+import type { WrittenFilesJson } from '../../../../api/mounts/written-files.ts'
 import type { Volume } from '../../../../api/objects.ts'
 import type { EngineGuard, LiftedGuardJson, NodeGuardJson } from '../../../../api/projects/compose-guard.ts'
 import type { MovedIn } from '../../../../api/rbac/moved-in.ts'
@@ -12,19 +13,21 @@ import { checkCount } from '../../../../api/validation/sizes.ts'
 import { tryJson } from '../../../../lib/encoding/try-json.ts'
 import { CodedError } from '../../../../lib/errors.ts'
 import { departedData } from '../../../../manager/control/stacks/departed-data.ts'
+import { writtenFiles } from '../../../../manager/control/stacks/written-files.ts'
 import { forbidden } from '../../../../manager/rbac/rights-of.ts'
 import { wholeView } from '../../../../manager/rbac/scoped-view.ts'
 import type { StoreView } from '../../../../manager/store/types.ts'
 import { liftGuard, readGuard, setGuard } from '../../../../worker/docker/compose-guard.ts'
 import { asObject, asText } from '../../../engine/engine-json.ts'
-import type { StreamAccess } from '../../cluster-access.ts'
+import type { StreamAccess, VolumeAccess } from '../../cluster-access.ts'
 import { booleanParameter, type Call, sendJson } from '../../http/call.ts'
-import { managerRoute, nodeRoute, type Route } from '../../http/router.ts'
+import { leaderRoute, managerRoute, nodeRoute, type Route } from '../../http/router.ts'
 import type { ManagerState } from '../../node-state.ts'
 import type { ServerContext } from '../../server-context.ts'
 import { ClusterEngines, hostnameOrId, readyNodes } from '../../view/cluster-engines.ts'
+import { maintenanceOf } from '../volumes/volume-routes.ts'
 
-type Server = ServerContext<StreamAccess>
+type Server = ServerContext<StreamAccess & VolumeAccess>
 type Method = 'GET' | 'POST' | 'DELETE'
 
 const OF_STACK = '/swarmd/stacks/{id}/guard'
@@ -71,7 +74,7 @@ export function guardRoutes(server: Server): readonly Route[] {
         sendJson(call, 200, await askRecorded(server, view, call.id, movedIn, 'POST'))
       },
     ),
-    managerRoute(
+    leaderRoute(
       'DELETE',
       OF_STACK,
       {
@@ -135,7 +138,8 @@ async function lift(server: Server, call: Call, state: ManagerState): Promise<Li
   // The record lacks a node that has joined again, and a guard that is newer than a restored backup.
   const all = isForced ? await survey(server, call, state) : await askRecorded(server, view, stack, movedIn, 'GET')
   const Nodes = all.filter(({ Guard }) => Guard?.IsSet !== false)
-  const departures = isForced || Nodes.length === 0 ? [] : departedData(view, stack, movedIn)
+  const written = (): Promise<WrittenFilesJson> => writtenFiles({ ...maintenanceOf(server, state, call), view }, stack)
+  const departures = isForced || Nodes.length === 0 ? [] : departedData(view, stack, movedIn, await written())
   const counted = departures.map(async ({ data, copy }) =>
     copy && (await isUnchanged(server, view, copy)) ? [] : [data],
   )
