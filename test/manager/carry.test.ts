@@ -5,7 +5,11 @@ import type { NodeCommand } from '../../src/api/messages/node-command.ts'
 import type { ComposeFolder } from '../../src/api/rbac/moved-in.ts'
 import type { MountSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
-import type { CarryJson } from '../../src/api/volumes/carry.ts'
+import type { CarryJson, CheckedSides } from '../../src/api/volumes/carry.ts'
+import { keptName } from '../../src/api/volumes/commands.ts'
+import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
+import { formatTime, parseTime } from '../../src/lib/time/clock.ts'
+import { removeService } from '../../src/manager/control/services/services.ts'
 import { startService, stopService } from '../../src/manager/control/services/stop-service.ts'
 import { carryData, planCarries } from '../../src/manager/control/stacks/carry-data.ts'
 import { noteMovedIn } from '../../src/manager/control/stacks/moved-in.ts'
@@ -13,6 +17,7 @@ import { dismissNotices } from '../../src/manager/control/volumes/dismiss-notice
 import type { MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
 import { outdatedFolderProblems } from '../../src/manager/problems/outdated-folders.ts'
 import { foldersOfStack } from '../../src/manager/tasks/compose-folders.ts'
+import { isLeftByCarry } from '../../src/manager/volumes/records/leftovers.ts'
 import { outdatedFolderChanges, sourceQueries } from '../../src/manager/volumes/survey/outdated-folders.ts'
 import { controlOf, database, FOLDER, startDatabase } from './support/database-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
@@ -29,8 +34,12 @@ const TO_FOLDER: CarryJson = { ...TO_VOLUME, IsToVolume: false }
 type Node = (command: NodeCommand) => Promise<unknown> | undefined
 
 /** @param node may fail a command, or do something meanwhile */
-function contextOf(c: SmallCluster, node: Node = () => undefined): MaintenanceContext {
-  const checked = { realPath: '/srv/pg', hasFolder: true, sizeBytes: 9, fixed: '', busy: '' }
+function contextOf(
+  c: SmallCluster,
+  node: Node = () => undefined,
+  found: Partial<CheckedSides> = {},
+): MaintenanceContext {
+  const checked = { realPath: '/srv/pg', hasFolder: true, hasVolume: true, sizeBytes: 9, fixed: '', busy: '', ...found }
   const call = async (_nodeId: string, command: NodeCommand): Promise<unknown> => {
     await node(command)
     return command.kind === 'check-carry' ? checked : undefined
@@ -151,4 +160,38 @@ t.test("an earlier project's folder is a problem once a node has found it, and o
   t.match(entry(c), { Name: './pg', Path: '/srv/shop/pg', NodeID: 'n2', IsInVolume: true })
   await request(c, dismissNotices(controlOf(c), 'n2//srv/shop/pg'))
   t.equal(await problemsAfter([found]), 0)
+})
+
+t.test('a side that was never created is refused with a way out, which renames nothing', async (t) => {
+  const c = await startDatabase()
+  const none = contextOf(c, undefined, { hasFolder: false, hasVolume: false })
+  const ask = (one: CarryJson): Promise<readonly string[]> =>
+    request(c, carryData(none, 'shop', { Carries: [one], Services: ['db'] }))
+  await t.rejects(
+    request(c, planCarries(none, 'shop', { Carries: [TO_VOLUME], Services: ['db'] })),
+    /run `swarmctl down` first/,
+  )
+  await request(c, removeService(controlOf(c), 'db'))
+  await c.clock.advance(30_000)
+  t.same(await ask(TO_VOLUME), [])
+  await t.rejects(ask(TO_FOLDER), /does not exist on node n1: .* --leave-volume shop_dir-pg/)
+  await ask({ ...TO_FOLDER, LeavesVolume: true })
+  t.notOk(c.store.volumeAt('n1', '/srv/pg')!.hadContents)
+})
+
+t.test('a folder whose disk is missing is not carried', async (t) => {
+  const c = await startDatabase()
+  await c.changeNode('n1', ({ description }) => ({ description: { ...description, MissingDisks: ['/srv/pg'] } }))
+  await t.rejects(carry(c, [TO_VOLUME]), /the disk of \/srv\/pg is missing on node n1/)
+})
+
+t.test('what a carry has set aside is not newer than a backup, unlike what a recovery sets aside later', async (t) => {
+  const c = await startDatabase()
+  await carry(c, [TO_VOLUME])
+  const volume = c.store.volumeAt('n1', 'shop_dir-pg')!
+  const isOld = (afterMs: number): boolean => {
+    const Name = keptName('shop_dir-pg', 'replaced', formatTime(parseTime(entry(c).CarriedAt!) + afterMs))
+    return isLeftByCarry(c.store, { ...volume, spec: { Name, Labels: { [KEPT_LABEL]: 'shop_dir-pg' } } })
+  }
+  t.same([-5_000, 0, 5_000].map(isOld), [true, true, false])
 })

@@ -76,6 +76,7 @@ export type CarryCommand =
 export interface CheckedSides {
   readonly realPath: string
   readonly hasFolder: boolean
+  readonly hasVolume: boolean
   readonly sizeBytes: number
   readonly replaces: boolean
   readonly hasChanged: boolean

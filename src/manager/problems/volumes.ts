@@ -14,7 +14,7 @@ import type { StoreView } from '../store/types.ts'
 import { slotsUsing } from '../tasks/default-folders.ts'
 import { newerWayWords, passedOverWay } from '../volumes/advice/newer-way.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/advice/problems.ts'
-import { recoveredOver } from '../volumes/records/leftovers.ts'
+import { isLeftByCarry, recoveredOver } from '../volumes/records/leftovers.ts'
 import { rivalsOf } from '../volumes/records/lines.ts'
 import { nodeName, recoveryText, toSecond, volumeReference } from '../volumes/records/volume-texts.ts'
 import { isInService, isLost, settingsOf } from '../volumes/records/volume-users.ts'
@@ -186,6 +186,7 @@ function leftover(view: StoreView, volume: Volume, nowMs: number): Finding | und
   const { spec, lineage, meta } = volume
   const name = spec.Labels[KEPT_LABEL]
   if (name === undefined || !isRecent(meta.createdAt, nowMs) || !recoveredOver(view, name, lineage)) return undefined
+  if (isLeftByCarry(view, volume)) return undefined
   const reference = volumeReference(view, volume)
   return {
     Kind: 'volume',

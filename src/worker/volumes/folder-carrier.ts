@@ -74,7 +74,8 @@ export class FolderCarrier {
         'CONFLICT',
         `${fixed}, so the folder cannot be replaced${mount === path ? ': move its files away first' : ''}`,
       )
-    const source = isToVolume ? path : (await catalog.absence(volume)) ? '' : await catalog.directoryOf(volume)
+    const hasVolume = !(await catalog.absence(volume))
+    const source = isToVolume ? path : hasVolume ? await catalog.directoryOf(volume) : ''
     const size = existsSync(source)
       ? await tryWithin(clock, MEASURE_WITHIN_MS, (signal) => measureTree(source, signal))
       : undefined
@@ -91,6 +92,7 @@ export class FolderCarrier {
     return {
       realPath: path,
       hasFolder,
+      hasVolume,
       sizeBytes: isToVolume && !hasFolder ? 0 : (size?.sizeBytes ?? -1),
       replaces: isToVolume ? hasFolder && (await catalog.hasData(volume.name)) : hasFiles && !mount,
       hasChanged: !isToVolume && hasFiles && !mount && (await hasChanged(path, isFile, seenMs)),

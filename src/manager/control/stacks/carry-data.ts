@@ -20,7 +20,7 @@ import type { StoreView, Transaction } from '../../store/types.ts'
 import { foldersOfStack } from '../../tasks/compose-folders.ts'
 import { mayRun } from '../../tasks/slots.ts'
 import { storingFolders, withoutLeftover } from '../../volumes/records/compose-folder-edits.ts'
-import { nodeName } from '../../volumes/records/volume-texts.ts'
+import { inlineCommand, nodeName } from '../../volumes/records/volume-texts.ts'
 import { SERVICE_NAME } from '../volumes/volume-claims.ts'
 import { forgetVolume, type MaintenanceContext } from '../volumes/volume-maintenance.ts'
 import { arrivedFolders, type CarryPlace, carryPlace, carryRefusal, handOverClaims, usesSides } from './carry-places.ts'
@@ -120,15 +120,18 @@ export async function carryData(
       if (nodeId !== before.nodeId || (!carry.IsToVolume && volume?.stamp !== before.volume?.stamp))
         throw carryRefusal(carry, 'it was moved or restored meanwhile: repeat the command')
       requireUnused(now, place, startIndex)
-      const renames = !carry.KeepsFolder && checked.get(carry)!.fixed === ''
-      return arrivedFolders(foldersOfStack(now, stack), place, renames, formatTime(at.nowMs)).map((one) => ({
-        ...one,
-        FolderID: folderIds.get(one.Name) ?? '',
-      }))
+      return arrivedFolders(foldersOfStack(now, stack), place, checked.get(carry)!, formatTime(at.nowMs)).map(
+        (one) => ({
+          ...one,
+          FolderID: folderIds.get(one.Name) ?? '',
+        }),
+      )
     })
     return [
       ...storingFolders(now, stack, entries, at),
-      ...arrived.flatMap((one) => handOverClaims(now, stack, one, at)),
+      ...arrived.flatMap((one) =>
+        handOverClaims(now, stack, one, copies(one) || checked.get(one.carry)!.hasFolder, at),
+      ),
     ]
   })
   for (const folder of foldersOfStack(view, stack).filter(({ Leftover }) => Leftover?.IsDue))
@@ -188,14 +191,28 @@ async function checkSides({ view, commands, signal }: MaintenanceContext, place:
   const answer = await commands.call(nodeId, command, signal).catch((error: unknown) => {
     throw carryRefusal(carry, `on node ${node}, ${errorMessage(error)}`)
   })
-  const { realPath, hasFolder, sizeBytes, replaces, hasChanged, fixed, busy } = (answer ?? {}) as CheckedSides
+  const { realPath, hasFolder, hasVolume, sizeBytes, replaces, hasChanged, fixed, busy } = (answer ??
+    {}) as CheckedSides
   checkFolders([entryOf(carry, String(realPath))])
   // After `down`, a deleted folder starts empty, as under Compose.
   if (carry.IsToVolume && !hasFolder && !volume && users.length > 0)
-    throw carryRefusal(carry, `${carry.Path} does not exist on node ${node}`)
+    throw carryRefusal(
+      carry,
+      `${carry.Path} does not exist on node ${node}: bring it back, or run ${inlineCommand('down')} first to start with an empty volume`,
+    )
+  if (!carry.IsToVolume && copies(place) && volume?.nodeId === nodeId && !hasVolume)
+    throw carryRefusal(
+      carry,
+      `it does not exist on node ${node}: to go on with the folder as it is, add --leave-volume ${carry.Volume}`,
+    )
   return {
     ...{ realPath: String(realPath), sizeBytes: Number(sizeBytes), fixed: String(fixed), busy: String(busy) },
-    ...{ hasFolder: hasFolder === true, replaces: replaces === true, hasChanged: hasChanged === true },
+    ...{
+      hasFolder: hasFolder === true,
+      hasVolume: hasVolume === true,
+      replaces: replaces === true,
+      hasChanged: hasChanged === true,
+    },
   }
 }
 

@@ -7,7 +7,7 @@ import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
 import type { ComposeFolder } from '../../../api/rbac/moved-in.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
-import type { CarryJson } from '../../../api/volumes/carry.ts'
+import type { CarryJson, CheckedSides } from '../../../api/volumes/carry.ts'
 import { isClaimOf, type VolumeSlot } from '../../../api/volumes/record.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
@@ -62,6 +62,7 @@ export function carryPlace(view: StoreView, stack: string, carry: CarryJson, dep
   const stranger = twin ?? (IsToVolume && volume?.nodeId !== nodeId ? volume : undefined)
   const obstacle =
     nodeText(view, nodeId) ||
+    diskText(view, nodeId, Path) ||
     (IsToVolume ? '' : inactiveText(view, nodeId)) ||
     (apart && `its replicas have data on ${nodeName(view, nodeId)} and on ${nodeName(view, apart.nodeId)}`) ||
     (stranger &&
@@ -86,6 +87,12 @@ function nodeText(view: StoreView, nodeId: string): string {
   const node = view.get('node', nodeId)
   const why = (node?.olderLevel ?? Infinity) < LEVELS.movedIn ? 'upgrade its swarmd' : nodeObstacle(node)
   return why && `node ${nodeName(view, nodeId)} cannot do that now: ${why}`
+}
+
+/** The folder only looks empty then, and the disk would later hide a copy in it. */
+function diskText(view: StoreView, nodeId: string, path: string): string {
+  const missing = view.get('node', nodeId)?.description.MissingDisks?.find((one) => overlaps(one, path))
+  return missing ? `the disk of ${missing} is missing on node ${nodeName(view, nodeId)}: mount it` : ''
 }
 
 /** The services could not start on the folder. */
@@ -122,11 +129,12 @@ function otherUserText(view: StoreView, stack: string, place: CarryPlace, deploy
 export function arrivedFolders(
   folders: readonly ComposeFolder[],
   { carry, nodeId, volume }: CarryPlace,
-  renamesFolder: boolean,
+  { hasFolder, fixed }: CheckedSides,
   CarriedAt: string,
 ): readonly ComposeFolder[] {
   const { Name, Path, Volume, IsToVolume } = carry
-  const NodeID = IsToVolume ? nodeId : volume?.nodeId
+  const renamesFolder = !carry.KeepsFolder && fixed === ''
+  const NodeID = IsToVolume ? (hasFolder ? nodeId : undefined) : volume?.nodeId
   const leftover = NodeID === undefined ? {} : { Leftover: { NodeID, IsDue: renamesFolder || !IsToVolume } }
   return folders
     .filter((one) => isWithin(one.Path, Path) && (IsToVolume ? !one.IsInVolume : (one.Volume ?? Volume) === Volume))
@@ -137,11 +145,15 @@ export function arrivedFolders(
     }))
 }
 
-/** Gives the writers' claims, with their host names and images, to the side that has the data now. */
+/**
+ * Gives the writers' claims, with their host names and images, to the side that has the data now.
+ * @param hasData false if neither side has ever been created
+ */
 export function handOverClaims(
   view: StoreView,
   stack: string,
   place: CarryPlace,
+  hasData: boolean,
   context: ReconcileContext,
 ): Transaction {
   const { carry, nodeId, volume, folders } = place
@@ -165,7 +177,7 @@ export function handOverClaims(
   const fields = {
     slots,
     source,
-    ...(!IsToVolume && { hadContents: true, passedOverFor: undefined, leftBy: undefined }),
+    ...(!IsToVolume && { ...(hasData && { hadContents: true }), passedOverFor: undefined, leftBy: undefined }),
   }
   const Name = IsToVolume ? carry.Volume : Path
   const target = view.volumeAt(nodeId, Name)

@@ -4,6 +4,8 @@
 
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { Volume } from '../../../api/objects.ts'
+import { keptName } from '../../../api/volumes/commands.ts'
+import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import type { Lineage } from '../../../api/volumes/lineage.ts'
 import type { StoreView } from '../../store/types.ts'
 import { historyOf } from './history.ts'
@@ -18,6 +20,15 @@ export function recoveredOver(view: StoreView, name: string, lineage: Lineage | 
     began === current && volume.restored !== undefined && lineageOf(volume)?.line === lineage?.line
   const namesakes = view.volumesNamed(name)
   return namesakes.find(({ restore }) => restore?.isForLoss) ?? namesakes.find(isRestored)
+}
+
+/** Whether this kept volume was set aside by a carry that the recovered cluster knows, or before it. The leader's clock gave both times. */
+export function isLeftByCarry(view: StoreView, { spec: { Name, Labels } }: Volume): boolean {
+  const folders = view.list('stack').flatMap(({ movedIn }) => movedIn?.Folders ?? [])
+  const { Volume: name = '', CarriedAt } = folders.find(({ Volume }) => Volume && Volume === Labels[KEPT_LABEL]) ?? {}
+  const isUpTo = (why: 'replaced' | 'moved', time: string): boolean =>
+    Name.startsWith(keptName(name, why, '')) && Name <= keptName(name, why, time)
+  return CarriedAt !== undefined && (isUpTo('replaced', CarriedAt) || isUpTo('moved', CarriedAt))
 }
 
 /** Whether no data on any node can be this volume's own: all its nodes are given up, and the cluster has not restored it yet. */
