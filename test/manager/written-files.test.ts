@@ -116,3 +116,13 @@ t.test('the volume remembers which mounts its service has last kept', async (t) 
   await places(c)
   t.same(record(c, 'n1', 'db.written.1').keptTargets, [])
 })
+
+t.test('a service from before the label keeps no writes until an `up` sets it, which restarts no task', async (t) => {
+  const c = await start(spec())
+  const task = inSlot(c, 1)
+  t.same(keptFilesMark(c.store, task), {})
+  await c.update('db', (own) => ({ ...own, Labels: { [LABEL]: '{}' } }))
+  await places(c)
+  t.equal(inSlot(c, 1).id, task.id)
+  t.ok(keptFilesMark(c.store, task).keptFiles)
+})

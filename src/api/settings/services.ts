@@ -134,13 +134,13 @@ export const SERVICE = {
   }),
   writtenFiles: row({
     label: 'io.swarmctl.written-files',
-    help: 'for a writable mount of project files: whether changes end with the task (drop), or which side wins a conflict (send, keep); `up` sets it',
+    help: 'keeps changes to writable mounts of project files, except with drop; send and keep say which side wins a conflict; `up` sets it',
     format: formatOf(
       `a JSON object that gives at most ${MAX_WRITE_CHOICES} paths in the container the value drop, send or keep`,
       [],
       parseWriteChoices,
     ),
-    unset: 'changes are kept',
+    unset: 'changes end with the task, unless some are kept already',
     role: 'deployer',
     level: LEVELS.writtenFiles,
   }),

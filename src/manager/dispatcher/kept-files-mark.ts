@@ -5,6 +5,7 @@ import { monitorNs } from '../../api/convergence/slot-state.ts'
 import { keptMounts, type UndoneVersions } from '../../api/mounts/written-files.ts'
 import { writtenVolumeName } from '../../api/mounts/written-volume.ts'
 import type { Service, Task } from '../../api/objects.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { AssignmentMarks } from '../../api/worker-task.ts'
 import type { StoreView } from '../store/types.ts'
@@ -16,12 +17,21 @@ export function keptFilesMark(view: StoreView, task: Task): Pick<AssignmentMarks
   const { spec, serviceLabels, standsFor } = task
   if (keptMounts(spec.ContainerSpec, serviceLabels).length === 0) return {}
   const service = view.get('service', (standsFor ?? task).serviceId)
-  if (!service || !keepsWrites(view, service)) return {}
+  if (!service || !keepsWrites(view, service) || !asksToKeep(service, task)) return {}
   const volume = writtenVolumeName(standsFor ?? task)
   if (standsFor) return { keptFiles: { volume, undone: [] } }
   const countsAfterMs = Math.min(monitorNs(service.spec) / 1e6, RECOVERY_MS)
   const undone = [...undoneByRelease(view, service), ...undoneByUpdate(service)]
   return { keptFiles: { volume, countsAfterMs, undone: undone.filter(({ until }) => until < task.specVersion) } }
+}
+
+/**
+ * Only an `up` that sets the label tells which paths `x-swarmctl.mounts` calls `files`. A rollback or an older client may take the label
+ * away, and that must not hide files that are kept already.
+ */
+function asksToKeep({ spec, writtenSlots }: Service, { serviceLabels }: Task): boolean {
+  const { label } = SERVICE.writtenFiles
+  return writtenSlots !== undefined || label in serviceLabels || label in (spec.Labels ?? {})
 }
 
 /** Only while the rollback runs: a task that it has not replaced goes on writing, and a later restart must not undo that. */

@@ -22,7 +22,8 @@ export const WRITTEN_FILE_SCENARIOS = {
       GID: '0',
     }
     const Secrets = [{ SecretID: stage.view.byName('secret', 'pack')!.id, SecretName: 'pack', File }]
-    const spec = stage.spec('wiki', 'good', 1, { ContainerSpec: { Secrets } })
+    const plain = stage.spec('wiki', 'good', 1, { ContainerSpec: { Secrets } })
+    const spec = { ...plain, Labels: { ...plain.Labels, 'io.swarmctl.written-files': '{}' } }
     const remove = async (): Promise<void> => {
       const { id } = stage.service('wiki')
       await stage.ask({ text: 'remove wiki', perform: (context) => removeService(context, id) })

@@ -172,7 +172,7 @@ function targetsOf(stack: string, { uses, writes }: MountedPath, { Name }: Servi
 function withChoices(spec: ServiceSpec, choices: ReadonlyMap<string, WriteChoice | undefined>): ServiceSpec {
   const { [SERVICE.writtenFiles.label]: before, ...Labels } = spec.Labels ?? {}
   const made = [...choices].filter(([, choice]) => choice).sort(([a], [b]) => compareText(a, b))
-  if (made.length === 0) return before === undefined ? spec : { ...spec, Labels }
+  if (choices.size === 0) return before === undefined ? spec : { ...spec, Labels }
   return { ...spec, Labels: { ...Labels, [SERVICE.writtenFiles.label]: JSON.stringify(Object.fromEntries(made)) } }
 }
 
