@@ -195,3 +195,21 @@ t.test('what a carry has set aside is not newer than a backup, unlike what a rec
   }
   t.same([-5_000, 0, 5_000].map(isOld), [true, true, false])
 })
+
+t.test("a service that only reads Compose's folder runs on its node, also without a writer", async (t) => {
+  const c = await startDatabase()
+  const folder = { Name: './in', Path: '/srv/in', RealPath: '/srv/in', NodeID: 'n3', FolderID: '' }
+  const Folders = [{ ...folder, IsFile: false, IsReadOnly: true, IsLocking: false, IsInVolume: false }]
+  await request(c, noteMovedIn(controlOf(c), 'shop', { Folders }))
+  const Mounts: MountSpec[] = [{ Type: 'bind', Source: '/srv/in', Target: '/in', ReadOnly: true }]
+  await c.create('reader', {
+    Labels,
+    TaskTemplate: { ContainerSpec: { Image: 'ok', Mounts } },
+    Mode: { Replicated: { Replicas: 2 } },
+  })
+  await c.untilRunning('reader', 2)
+  t.same(
+    c.running('reader').map(({ nodeId }) => nodeId),
+    ['n3', 'n3'],
+  )
+})

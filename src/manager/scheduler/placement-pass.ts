@@ -37,6 +37,7 @@ import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreView, updateTo } from '../store/types.ts'
 import { unchanged } from '../store/unchanged.ts'
 import { writtenPaths } from '../tasks/bind-data.ts'
+import { heldComposeFolders } from '../tasks/compose-folders.ts'
 import { hostnameOfNew } from '../tasks/kept-hostname.ts'
 import { otherWriter } from '../tasks/other-task.ts'
 import { joinersOf, taskToJoin } from '../tasks/pods.ts'
@@ -130,7 +131,9 @@ export class PlacementPass {
     const forJoiners = (task: Task): readonly Filter[] => joinersFilter(this.#view, task, this.#volumes)
     const isInPod = networkOwnerName(first.serviceLabels) !== undefined || hasJoiners(this.#view, first)
     const avoidsEmpty = group.some((task) => filledSourcePreference(this.#view, task).length > 0)
-    const hasBindData = avoidsEmpty || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
+    const isHeld = heldComposeFolders(this.#view, first).length > 0
+    const hasBindData =
+      avoidsEmpty || isHeld || writtenPaths(first).length > 0 || sharedPaths(this.#view, first).length > 0
     const hasFormerNode = formerNodePreference(first).length > 0
     const hasFilter = (task: Task): boolean => this.#volumes.volumeFilter(this.#view, task, []) !== undefined
     // Only some replicas may have a mount for their written files.
