@@ -36,6 +36,7 @@ import { stackVolumeRoutes } from './cluster/volumes/stack-volumes.ts'
 import { volumeArchiveRoutes } from './cluster/volumes/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volumes/volume-routes.ts'
 import { waitingFolderRoutes } from './cluster/volumes/waiting-folder-routes.ts'
+import { writtenFilesRoute } from './cluster/volumes/written-files-route.ts'
 import type { ClusterAccess } from './cluster-access.ts'
 import { containerRoutes } from './engine/container-routes.ts'
 import { plainContainerRoutes } from './engine/plain-containers.ts'
@@ -71,6 +72,7 @@ export function apiRoutes(
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
     ...carryRoutes(server),
+    writtenFilesRoute(server),
     ...waitingFolderRoutes(),
     ...rebalanceRoutes(server),
     ...stopRoutes(server),

@@ -44,10 +44,8 @@ export class WrittenVolumeKeeper implements Controller {
     if (claim.length > 0) return { transactions: [claim] }
     const noted = withWrittenSlots(view, service)
     if (noted !== service) return { transactions: [[updateTo(noted)]] }
-    const targets = targetChanges(view, service)
-    if (targets.length > 0) return { transactions: [targets] }
     const tied = tasks.filter((task) => !hasEnded(task) && service.writtenSlots?.includes(task.slot))
-    return { transactions: tied.map(withMount).filter(({ length }) => length > 0) }
+    return { transactions: [...tied.map(withMount), targetChanges(view, service)].filter(({ length }) => length > 0) }
   }
 }
 

@@ -38,7 +38,6 @@ import { controlOf, type ServerContext } from '../../server-context.ts'
 import { ClusterEngines } from '../../view/cluster-engines.ts'
 import { dockerVolumeRoutes } from './docker-volume-routes.ts'
 import { askForContents, pathContentsRoutes } from './path-contents.ts'
-import { writtenFilesRoute } from './written-files-route.ts'
 
 /** Sizes are cached this long, because measuring a volume reads all its directories. */
 const SIZE_AGE_MS = 5_000
@@ -80,7 +79,6 @@ export function volumeRoutes(server: ServerContext<StreamAccess & VolumeAccess>)
   return [
     ...dockerVolumeRoutes(server),
     ...pathContentsRoutes(server),
-    writtenFilesRoute(server),
     route(
       'GET',
       '/swarmd/volumes',
