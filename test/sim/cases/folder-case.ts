@@ -92,6 +92,18 @@ export interface FolderCase {
   readonly ending: 'repair' | number
   /** Set if only one node has the folder at first, where `up` has taken it over from Compose. */
   readonly isOfCompose?: true
+  /** If set, they take the place of `steps`. Each is an `up` that wants the data on its other side (folder-carry.ts). */
+  readonly carries?: readonly CarryStep[]
+}
+
+const BEFORE_CARRY = ['nothing', 'drain', 'down', 'lose the disk', 'down and lose the disk', 'roll back'] as const
+const DURING_CARRY = ['nothing', 'reboot', 'restart swarmd', 'election', 'cut', 'start', 'kill up'] as const
+
+export interface CarryStep {
+  readonly before: (typeof BEFORE_CARRY)[number]
+  readonly during: (typeof DURING_CARRY)[number]
+  /** from the request to that fault */
+  readonly seconds: number
 }
 
 const oneOf = fc.constantFrom
@@ -128,7 +140,7 @@ const disturbedMove = fc
   )
   .map(([move, fault, rest]): readonly FolderStep[] => [move, fault, ...rest])
 
-export const ANY_FOLDER_CASE: fc.Arbitrary<FolderCase> = fc
+const ANY_FOLDER_CASE: fc.Arbitrary<FolderCase> = fc
   .record({
     steps: fc.oneof({ weight: 3, arbitrary: someSteps(1, 6) }, disturbedMove),
     data: fc.oneof(
@@ -148,7 +160,31 @@ export const ANY_FOLDER_CASE: fc.Arbitrary<FolderCase> = fc
   })
   .map(withSense)
 
-export const ANY_COMPOSE_CASE: fc.Arbitrary<FolderCase> = ANY_FOLDER_CASE.map(asOfCompose)
+const ANY_COMPOSE_CASE: fc.Arbitrary<FolderCase> = ANY_FOLDER_CASE.map(asOfCompose)
+
+const ANY_CARRY_CASE: fc.Arbitrary<FolderCase> = fc
+  .tuple(
+    ANY_COMPOSE_CASE,
+    oneOf<FolderCase['data'][]>('folder', 'folder on a disk'),
+    fc.array(
+      fc.record({
+        before: oneOf('nothing', ...BEFORE_CARRY),
+        during: oneOf(...DURING_CARRY),
+        seconds: oneOf(...PAUSES),
+      }),
+      { minLength: 1, maxLength: 4 },
+    ),
+  )
+  .map(([given, data, carries]) => ({
+    ...given,
+    data,
+    company: given.company === 'volume' ? 'none' : given.company,
+    steps: [],
+    carries,
+  }))
+
+/** The kinds of generated cases. */
+export const FOLDER_CASES = { any: ANY_FOLDER_CASE, compose: ANY_COMPOSE_CASE, carry: ANY_CARRY_CASE } as const
 
 /** Whether a replica must find there what it has written. */
 export function isData({ data, label }: FolderCase): boolean {

@@ -53,6 +53,11 @@ const CASES = {
     { data: 'image volume', program: 'postgres', level: 'raised' },
     'drain',
   ),
+  'a reader stays with the folder after a failed carry, although no service now writes to it': aCase({
+    isOfCompose: true,
+    company: 'reader',
+    carries: [{ before: 'roll back', during: 'cut', seconds: 0 }],
+  }),
 }
 
 for (const [at, [name, given]] of Object.entries(CASES).entries())
@@ -66,12 +71,13 @@ soakTest('generated cases break no check', async (t) => {
     t.strictSame(await runFolderCase(folderCaseOf(seed)), undefined, `folder-main.js --seed ${seed} --count 1`)
 })
 
-soakTest("nor do those with Compose's folder", async (t) => {
-  const first = Number(process.env.SEED ?? 1)
-  for (let seed = first; seed < first + Number(process.env.ROUNDS ?? 100); seed++)
-    t.strictSame(
-      await runFolderCase(folderCaseOf(seed, true)),
-      undefined,
-      `folder-main.js --compose --seed ${seed} --count 1`,
-    )
-})
+for (const kind of ['compose', 'carry'] as const)
+  soakTest(`nor do those of --${kind}`, async (t) => {
+    const first = Number(process.env.SEED ?? 1)
+    for (let seed = first; seed < first + Number(process.env.ROUNDS ?? 100); seed++)
+      t.strictSame(
+        await runFolderCase(folderCaseOf(seed, kind)),
+        undefined,
+        `folder-main.js --${kind} --seed ${seed} --count 1`,
+      )
+  })

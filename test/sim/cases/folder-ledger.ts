@@ -15,6 +15,10 @@ export type FolderCheck =
   | 'replicas-share'
   /** Every task of a project finds all writes to the folder that it has from Compose. */
   | 'folder-is-shared'
+  /** Wherever a carry is interrupted, each task finds all writes, and none starts on the side that the data has left. */
+  | 'carry-keeps-writes'
+  /** Once the nodes are repaired, `up` carries the data, and the services run on it. */
+  | 'carry-ends'
   /** A job or a reader gets no empty volume in place of one with data. */
   | 'no-stand-in'
   /** No command deletes a folder's files. */

@@ -11,7 +11,7 @@ export const FIT = 'node.labels.fit==yes'
 
 const STACK = { [STACK_LABEL]: 'shop' } as const
 
-const OF_UP = {
+export const OF_UP = {
   'io.swarmctl.volumes': 'stay',
   'io.swarmctl.first-start': '10m',
   'io.swarmctl.image-volumes': 'keep',

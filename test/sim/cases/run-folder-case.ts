@@ -9,7 +9,8 @@ import { noteMovedIn } from '../../../src/manager/control/stacks/moved-in.ts'
 import { claimVolume } from '../../../src/manager/control/volumes/volume-claims.ts'
 import { updateTo } from '../../../src/manager/store/types.ts'
 import { MOUNT_POINT } from '../machine/simulated-folders.ts'
-import { ANY_COMPOSE_CASE, ANY_FOLDER_CASE, type FolderCase } from './folder-case.ts'
+import { FolderCarry } from './folder-carry.ts'
+import { FOLDER_CASES, type FolderCase } from './folder-case.ts'
 import { has } from './folder-ledger.ts'
 import { companySpec, mainSpec } from './folder-specs.ts'
 import { deploy, performFolderStep } from './folder-steps.ts'
@@ -36,8 +37,8 @@ export async function runFolderCase(
   return world.failure
 }
 
-export function folderCaseOf(seed: number, isOfCompose = false): FolderCase {
-  return fc.sample(isOfCompose ? ANY_COMPOSE_CASE : ANY_FOLDER_CASE, drawing(seed))[0]!
+export function folderCaseOf(seed: number, kind: keyof typeof FOLDER_CASES = 'any'): FolderCase {
+  return fc.sample(FOLDER_CASES[kind], drawing(seed))[0]!
 }
 
 /** The smallest case that fast-check reaches from the seed's own, and that breaks the same check. */
@@ -50,7 +51,11 @@ export async function shrinkFolderCase(seed: number, finding: FolderFinding): Pr
     smallest = { ...found, given }
     return false
   }
-  await fc.check(fc.asyncProperty(finding.given.isOfCompose ? ANY_COMPOSE_CASE : ANY_FOLDER_CASE, holds), drawing(seed))
+  const { carries, isOfCompose } = finding.given
+  await fc.check(
+    fc.asyncProperty(FOLDER_CASES[carries ? 'carry' : isOfCompose ? 'compose' : 'any'], holds),
+    drawing(seed),
+  )
   return smallest
 }
 
@@ -59,10 +64,12 @@ async function play(world: FolderWorld): Promise<void> {
   const work = (): void => {
     for (const { volumes } of cluster.nodes) volumes.work()
   }
+  const carry = given.carries && new FolderCarry(world)
   await setUp(world)
   world.hasBegun = true
   work()
   await clock.advance(REPORT_MS)
+  if (carry) return carry.play()
   for (const step of given.steps) {
     await performFolderStep(world, step)
     await clock.advance(step.seconds * 1_000)

@@ -5,6 +5,7 @@ import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { Labels } from '../../../src/api/spec.ts'
+import type { CarryCommand, CheckedSides } from '../../../src/api/volumes/carry.ts'
 import type { Command, Inventory } from '../../../src/api/volumes/commands.ts'
 import { arrivalId, type FoundFolder } from '../../../src/api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../../src/api/volumes/labels.ts'
@@ -19,6 +20,7 @@ import {
   isOlder,
   type Lineage,
   reusableGenerations,
+  unpacked,
 } from '../../../src/api/volumes/lineage.ts'
 import { type RequiredVolume, stampsMatch } from '../../../src/api/volumes/record.ts'
 import { isDownloadId } from '../../../src/api/volumes/restore.ts'
@@ -345,6 +347,55 @@ export class SimulatedVolumes implements NodeVolumes {
     if (isDownloadId(id)) this.onRestore(id)
     await sleep(this.#clock, this.#random.float() * TRANSFER_MS)
     return lineage
+  }
+
+  /** Follows FolderCarrier. */
+  async carry(command: CarryCommand, signal: AbortSignal): Promise<unknown> {
+    if (command.kind === 'find-sources') return []
+    if (!this.#engine.up) throw engineDown()
+    const { folder, volume, isToVolume } = command
+    const [files, stored] = [this.contentsOf(folder), this.volumes.get(volume.name)]
+    if (command.kind === 'check-carry') {
+      const fixed = this.#folders?.isMountPoint(folder) ? `${folder} is a mount point` : ''
+      const sides = { hasFolder: files !== undefined, hasVolume: !(await this.absence(volume)) }
+      const replaces = Boolean((isToVolume ? stored?.writes : files)?.length)
+      return {
+        realPath: folder,
+        ...sides,
+        sizeBytes: 1,
+        replaces,
+        hasChanged: false,
+        fixed,
+        busy: '',
+      } satisfies CheckedSides
+    }
+    if (isToVolume && !files && stored?.writes.length) return undefined
+    const requireStill = (): void => {
+      for (const name of [folder, volume.name]) this.#requireUnwritten(name)
+    }
+    requireStill()
+    const source = (isToVolume ? files : stored?.writes) ?? []
+    const writes = [...source]
+    await sleep(this.#clock, this.#random.float() * 4 * TRANSFER_MS, signal)
+    signal.throwIfAborted()
+    requireStill()
+    if (source.length !== writes.length) throw new CodedError('CONFLICT', 'the data has changed while it was copied')
+    if (!isToVolume) {
+      this.#folders?.rename(folder, command.keepAs)
+      return this.#folders?.set(folder, writes)
+    }
+    const [former, branch] = [this.#update(volume.name), this.#random.id()]
+    const stamp = volume.stamp || branch
+    const lineage = unpacked(volume.name, {
+      branch,
+      stamp,
+      replaces: former ? [former] : [],
+      history: '',
+      stillAt: this.#now(),
+    })
+    this.#vacate(volume.name, command.keepAs)
+    this.volumes.set(volume.name, { stamp, labels: command.labels, writes, lineage, stillWrites: writes.length })
+    return undefined
   }
 
   async choose({ volume, name, keepAs, replaces, history }: Command<'choose'>): Promise<void> {
