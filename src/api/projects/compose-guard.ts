@@ -6,6 +6,8 @@ export interface EngineGuard {
   readonly HasProject: boolean
   /** whether any part of the guard is there */
   readonly IsSet: boolean
+  /** whether setting it again would add nothing; in doubt, false */
+  readonly IsWhole: boolean
   /** the volumes and the sources of bind mounts that Compose's containers have */
   readonly Mounts: readonly string[]
   /** the other volumes with the project's label. In the answer of a manager, only those that no move has brought here. */

@@ -45,6 +45,10 @@ export async function readGuard(docker: Docker, project: string, names: readonly
   return {
     HasProject: hasNetwork || found.own.length + found.standIns.length > 0,
     IsSet: found.standIns.length > 0 || found.own.some(isBlocked),
+    IsWhole:
+      !hasNetwork &&
+      found.own.every(isBlocked) &&
+      names.every((name) => isShared(project, name, found) || found.standIns.some(({ Name }) => Name === name)),
     Mounts,
     Volumes: (Volumes ?? []).flatMap(({ Name, Labels }) => (Mounts.includes(Name) || KEPT_LABEL in Labels ? [] : Name)),
     Shared: names.filter((name) => isShared(project, name, found)),

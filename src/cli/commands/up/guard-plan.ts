@@ -1,5 +1,6 @@
 // Plans the guard that keeps Docker Compose from starting the project again on its nodes, and sets it before the first task.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { NodeGuardJson } from '../../../api/projects/compose-guard.ts'
 import type { ComposeGuard } from '../../../api/rbac/moved-in.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -49,19 +50,28 @@ export async function planGuard(context: Context, planned: PlannedProject): Prom
       ...(isFirst ? unguardedWarnings(unguarded) : []),
     ],
     apply: async () => {
+      if (nodes.length > 0) await setGuard(context, planned, nodes)
+      // Only now, because the guard may refuse the whole `up`.
       await keepStopped(context, installation.containers)
-      if (nodes.length === 0) return
-      const Guards = nodes.map((node) => recorded(node, movedIn.Guards ?? [], composeNetworks))
-      if (isAdmin) await noteMovedIn(client, project.name, { Guards })
-      const results = await client.json<readonly NodeGuardJson[]>('POST', guardPath(project.name))
-      for (const { Node, Error: problem } of results.filter(({ Guard }) => !Guard)) {
-        const text = printable(
-          `cannot set the guard against Docker Compose on ${Node}: ${problem ?? 'the node does not answer'}`,
-        )
-        if (isFirst && problem !== undefined) throw new CliError(`${text}. No service was deployed.`)
-        context.stderr.write(`WARNING: ${text}. The next \`${PROGRAM} up\` tries again\n`)
-      }
     },
+  }
+}
+
+async function setGuard(context: Context, planned: PlannedProject, nodes: readonly NodeGuardJson[]): Promise<void> {
+  const { project, composeNetworks, movedIn, current, isAdmin } = planned
+  const client = await context.client()
+  const Guards = nodes.map((node) => recorded(node, movedIn.Guards ?? [], composeNetworks))
+  if (isAdmin && !isDeepStrictEqual(Guards, movedIn.Guards)) await noteMovedIn(client, project.name, { Guards })
+  // Before a first task, the node must confirm that Compose has not started since the plan.
+  const isFirst = current.length === 0
+  if (!isFirst && nodes.every(({ Guard }) => Guard?.IsWhole)) return
+  const results = await client.json<readonly NodeGuardJson[]>('POST', guardPath(project.name))
+  for (const { Node, Error: problem } of results.filter(({ Guard }) => !Guard)) {
+    const text = printable(
+      `cannot set the guard against Docker Compose on ${Node}: ${problem ?? 'the node does not answer'}`,
+    )
+    if (isFirst && problem !== undefined) throw new CliError(`${text}. No service was deployed.`)
+    context.stderr.write(`WARNING: ${text}. The next \`${PROGRAM} up\` tries again\n`)
   }
 }
 

@@ -126,8 +126,7 @@ async function deploy(
   )
   await requireSubpathEngines(client, change)
   requireNodesForPacks(nodes, complete)
-  const data = await planData(site)
-  const guard = await planGuard(context, planned)
+  const [data, guard] = await Promise.all([planData(site), planGuard(context, planned)])
   const images = await withKeptImages(context, planned, complete, data)
   // The service of a `compose run` replaces no replica's files.
   const finished =
@@ -161,9 +160,9 @@ async function deploy(
     return prepared
   }
   const sendImages = async (): Promise<void> => {
-    await ports.apply()
     await prepared.sendImages()
     await guard.apply()
+    await ports.apply()
     await data.apply()
     for (const left of data.left)
       last.push(leftDataText(left, change, planned.isAdmin && (await noteLeftData(client, left))))
