@@ -16,28 +16,34 @@ type KnownVolume = Pick<VolumeJson, 'Name' | 'Labels'>
 /** A user may well name a volume `file-store`, so the volume of a single file is known by its label instead. */
 const NAME_FROM_UP = /^(?:dir-|anon-.*\.1$)/
 
-/** For a service that exists. */
+/** For a service that exists. @param folders those that projects have kept from Compose, which count like the volumes of `up` */
 export function leftByUpdate(
   before: ServiceSpec,
   spec: ServiceSpec,
   volumes: readonly KnownVolume[],
+  folders: readonly string[],
 ): readonly Switch[] {
   // `up` adds this label, so a deployment that drops it is the first of another kind.
   const { label } = SERVICE.firstStart
   const followsUp = before.Labels?.[label] !== undefined && spec.Labels?.[label] === undefined
-  return switchesOf(before, placesOf(withImageVolumesOf(before, spec))).filter(
-    ([{ source }]) => hasFromUp(before, source, volumes) || (followsUp && source.startsWith(`${stackOf(spec)}_`)),
+  return switchesOf(before, placesOf(withImageVolumesOf(before, spec)), folders).filter(
+    ([{ source }]) =>
+      folders.includes(source) ||
+      hasFromUp(before, source, volumes) ||
+      (followsUp && source.startsWith(`${stackOf(spec)}_`)),
   )
 }
 
 /**
  * For a service that is new, renamed, or was removed by `down`.
  * @param current the services that the stack has
+ * @param folders as for `leftByUpdate`
  */
 export function leftByCreation(
   spec: ServiceSpec,
   current: readonly ServiceSpec[],
   volumes: readonly VolumeJson[],
+  folders: readonly string[],
 ): readonly Switch[] {
   const places = placesOf(spec)
   // Whoever runs a service on a folder has chosen it, and whoever mounts the volume knows it.
@@ -52,10 +58,12 @@ export function leftByCreation(
     )
   // A task gets the volumes of its image without a mount.
   const mountable = volumes.filter(({ Labels }) => !(IMAGE_VOLUME_LABEL in Labels))
-  const all = [...switchesAfterDown(mountable, spec.Name ?? '', places), ...byName]
+  const all = [...switchesAfterDown(mountable, spec.Name ?? '', places, folders), ...byName]
   const distinct = new Map(all.map((one) => [one[0].source, one]))
   const isWanted = (name: string): boolean => volumes.some(({ Name, IsDisowned }) => Name === name && !IsDisowned)
-  return [...distinct.values()].filter(([{ source }]) => mayBeOfUp(spec, source, volumes) && isWanted(source))
+  return [...distinct.values()].filter(
+    ([{ source }]) => folders.includes(source) || (mayBeOfUp(spec, source, volumes) && isWanted(source)),
+  )
 }
 
 /** Whether the volume looks like one of `up`, but the service has left it or has it from another kind of deployment. */

@@ -3,7 +3,7 @@
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { leftByCreation, leftByUpdate } from '../../../api/projects/left-project-volumes.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
-import { placesOf, switchesAfterDown, switchesOf, switchSentence } from '../../../api/volumes/data-places.ts'
+import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -24,14 +24,8 @@ export async function leftVolumeTexts(
   const folders = volumes.flatMap(({ Name, Source }) => (isFolder(Name) && Source ? Name : []))
   return wanted.flatMap((spec) => {
     const before = current.find(({ Name }) => Name === spec.Name)
-    const places = placesOf(spec)
-    const ofFolders = before
-      ? switchesOf(before, places, folders)
-      : switchesAfterDown(volumes, spec.Name ?? '', places, folders)
-    return [
-      ...(before ? leftByUpdate(before, spec, volumes) : leftByCreation(spec, current, volumes)),
-      ...ofFolders.filter(([old]) => folders.includes(old.source)),
-    ]
+    const left = before ? leftByUpdate(before, spec, volumes, folders) : leftByCreation(spec, current, volumes, folders)
+    return left
       .filter(([old]) => !mayLeave.includes(old.source))
       .map(([old, next]) =>
         [
