@@ -2,6 +2,7 @@
 // that the same stack can be deployed again at once.
 
 import type { SecretJson } from '../../../api/responses/docker-json.ts'
+import { SERVICE } from '../../../api/settings/services.ts'
 import { STACK_LABEL, sharersOf, withSharers } from '../../../api/stacks/stack-plan.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
@@ -83,7 +84,9 @@ async function removeStack(
     context.stderr.write(`Nothing found in stack: ${stack}\n`)
     return true
   }
-  if (manner !== 'in order' && (await readMovedIn(client, stack)).Guards?.length)
+  // Only `up` sets a guard, and it gives services this label.
+  const isOfUp = services.some(({ Spec }) => Spec.Labels?.[SERVICE.firstStart.label] !== undefined)
+  if (manner !== 'in order' && isOfUp && (await readMovedIn(client, stack)).Guards?.length)
     context.stderr.write(`The guard against Docker Compose stays. To lift it, run \`${PROGRAM} down -p ${stack}\`\n`)
   const areServicesGone = await (manner === 'in order'
     ? removeInOrder(context, stack, services, seconds)
