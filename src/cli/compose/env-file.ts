@@ -39,7 +39,7 @@ export function readEnvFile(path: string, lookup: Lookup, size: StackSize): Read
 function countedLines(path: string, size: StackSize, findDamage: FindDamage): readonly string[] {
   const text = readText(path, findDamage)
   const lines = linesOf(text)
-  size.add(lines.length, text.length)
+  size.addFile(path, lines.length, text.length)
   return lines
 }
 

@@ -41,6 +41,8 @@ export interface Loaded {
   readonly model: ComposeModel
   /** Texts for stderr. Some have several lines. */
   readonly warnings: readonly string[]
+  /** The absolute paths of the other files that were read: included and extended ones, and those with variables or labels. */
+  readonly otherFiles: readonly string[]
 }
 
 const DEFAULT_VERSION = '3.13'
@@ -58,7 +60,8 @@ export function loadCompose(files: readonly ComposeFile[], settings: LoadSetting
   const { root, disabled } = selectServices(project.root, profiles, settings.services)
   const model = modelOf({ ...project, root }, options)
   const unordered = dependencyWarnings(model.services, disabled)
-  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered] }
+  const otherFiles = [...options.size.files]
+  return { model, warnings: [...useWarnings(root, fileShape, settings), ...warnings, ...unordered], otherFiles }
 }
 
 export function activeProfiles(lookup: Lookup): readonly string[] {

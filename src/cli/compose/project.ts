@@ -127,7 +127,7 @@ class Project {
       this.#texts.get(file.path) ??
       located({ at }, () => {
         const read = readText(file.path, damageInYaml)
-        this.#settings.size.add(0, read.length)
+        this.#settings.size.addFile(file.path, 0, read.length)
         return read
       })
     this.#texts.set(file.path, text)

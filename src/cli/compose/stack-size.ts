@@ -1,6 +1,7 @@
 // Limits the size that a stack's files expand to. Aliases, variables, `extends`, `include`, `env_file` and port ranges can each multiply a
 // small file, so they all count toward the same totals.
 
+import { resolve } from 'node:path'
 import { LIMITS } from '../../api/limits.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { located } from './fields.ts'
@@ -9,6 +10,8 @@ import type { Node } from './node.ts'
 
 /** The totals of one stack. When a limit is exceeded, the methods throw a ValueError that names it; `addTree` throws a ComposeError. */
 export class StackSize {
+  /** the absolute paths of the files that `addFile` has counted */
+  readonly files = new Set<string>()
   #values = 0
   #textBytes = 0
   #ports = 0
@@ -18,6 +21,11 @@ export class StackSize {
     this.#textBytes += textBytes
     if (this.#values > LIMITS.stackValues) throw tooLarge(`${LIMITS.stackValues} keys and values`)
     if (this.#textBytes > LIMITS.stackTextBytes) throw tooLarge(`${LIMITS.stackTextBytes} bytes of text`)
+  }
+
+  addFile(path: string, values: number, textBytes: number): void {
+    this.files.add(resolve(path))
+    this.add(values, textBytes)
   }
 
   addPorts(count: number): void {

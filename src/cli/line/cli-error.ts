@@ -41,3 +41,8 @@ export function ignoreCliError(error: unknown): undefined {
   if (error instanceof CliError) return undefined
   throw error
 }
+
+/** Ends a command that has changed nothing yet, if there is a refusal. @throws {CliError} */
+export function refuseAll(refusals: readonly string[]): void {
+  if (refusals.length > 0) throw new CliError(`${refusals.join('\n\n')}\n\nNothing was changed.`)
+}

@@ -106,6 +106,7 @@ t.test('a forgotten --take-volumes or -p is named, and can be made up for', OPTI
   user.write({ 'compose.yaml': `services: {db: {${BOX}, volumes: [rows:/a]}}\nvolumes: {rows: }` })
   await user.type('docker compose -p prod create')
   t.match(await user.type('swarmctl compose up --dry-run'), /as the project prod.* add -p prod/)
+  t.match(await user.attempt('swarmctl compose up -d'), { code: 1, stderr: /has run these files as the project prod/ })
   await user.type(
     `docker compose up -d; docker ${inDb('echo row > /a/rows')}; docker compose stop; swarmctl compose up -d`,
   )

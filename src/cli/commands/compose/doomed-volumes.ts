@@ -15,7 +15,7 @@ import type { Flags } from '../../line/flags.ts'
 import { clusterVolumes, deployedProject } from '../up/deployed-project.ts'
 import { type FoundProject, nearProject } from '../up/find-project.ts'
 import { loadProject } from '../up/load-project.ts'
-import type { Deployed } from '../up/mounted-paths.ts'
+import type { Deployed } from '../up/project-paths.ts'
 import type { ProjectService, Selection } from './services.ts'
 
 export type IsDoomed = (volume: VolumeJson) => boolean

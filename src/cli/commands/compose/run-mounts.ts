@@ -8,6 +8,7 @@ import { packedMounts } from '../../../api/stacks/project-files.ts'
 import { isInFolder, pathBelow } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
+import { shellText } from '../../../lib/text/shell-text.ts'
 import type { Context } from '../../command.ts'
 import { convertMount } from '../../compose/convert-mount.ts'
 import { loadCompose } from '../../compose/load.ts'
@@ -19,8 +20,8 @@ import { CliError, orExplain } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { findProject } from '../up/find-project.ts'
-import type { MountedPath } from '../up/mounted-paths.ts'
 import type { PlannedProject } from '../up/plan-project.ts'
+import type { MountedPath } from '../up/project-paths.ts'
 import { subpathOf, withBoundFolder } from '../up/project-volumes.ts'
 import { type StayingPath, stayingPaths } from '../up/staying-folders.ts'
 import { volumeMounts } from '../up/volume-origins.ts'
@@ -88,22 +89,31 @@ export function addedMounts(context: Context, planned: PlannedProject, asked: re
   const NodeID = ownNodeId(context, planned)
   const node = planned.nodes.find(({ ID }) => ID === NodeID)?.Description?.Hostname
   const inner = binds.flatMap((bind) => innerFolders(bind, folders, asked))
-  const isHere = ({ folder }: InnerFolder): boolean =>
-    planned.volumes.every(({ Name }) => Name !== folder.source) ||
-    planned.volumes.some(({ Name, Node }) => Name === folder.source && Node === node)
+  const isHere = ({ source }: DataFolder): boolean =>
+    planned.volumes.every(({ Name }) => Name !== source) ||
+    planned.volumes.some(({ Name, Node }) => Name === source && Node === node)
+  // The engine would create a missing folder, and a backup of the host would then save it empty instead of failing.
+  const isShown = ({ folder }: InnerFolder): boolean => folder.found !== 'nothing' && isHere(folder)
   return {
     NodeID,
     Mounts: [
       ...mounts.map((mount) => (binds.includes(mount) ? withMissingFolder(mount) : mount)),
-      ...inner.filter(isHere).map(({ mount }) => mount),
+      ...inner.filter(isShown).map(({ mount }) => mount),
     ],
-    warnings: inner
-      .filter((one) => !isHere(one))
-      .map(
-        ({ folder, mount }) =>
-          `${printable(mount.Target ?? '')} is outdated: the data of ${printable(folder.name)} is in the volume ${folder.source} on another node. \`${PROGRAM} volume backup ${folder.source}\` archives it`,
-      ),
+    warnings: inner.filter((one) => !isShown(one)).map((one) => unseenText(one, isHere(one.folder))),
   }
+}
+
+function unseenText(
+  { folder: { name, path, source, found }, mount: { Target = '' } }: InnerFolder,
+  isHere: boolean,
+): string {
+  const fact = `${Target} is ${found === 'nothing' ? 'missing' : 'outdated'}: the data of ${name} is in the volume ${source}`
+  return printable(
+    isHere
+      ? `${fact}. To see it there, add: ${shellText(['-v', `${path}:${Target}`])}`
+      : `${fact} on another node. \`${PROGRAM} volume backup ${source}\` archives it`,
+  )
 }
 
 /** Only a daemon's own socket proves that swarmctl sees the files of that daemon's node. */
@@ -159,7 +169,8 @@ function innerFolders(
 ): readonly InnerFolder[] {
   return folders.flatMap((folder) => {
     const below = pathBelow(bind.Source ?? '', folder.path)
-    if (!below || folder.found === 'nothing' || folder.volume?.folder !== folder.path) return []
+    if (!below || folder.volume?.folder !== folder.path || (folder.found === 'nothing' && folder.volume.isNew))
+      return []
     const Target = posix.join(bind.Target ?? '', below)
     return asked.some((one) => one.Target === Target)
       ? []

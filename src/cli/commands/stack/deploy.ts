@@ -14,7 +14,7 @@ import { meaningWarnings } from '../../compose/meaning-warnings.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { isUserDefinedNetwork, scopedName } from '../../compose/names.ts'
 import { type ApiClient, DaemonError, orUndefined, restrictedRole } from '../../docker/client.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { CliError, refuseAll } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { withLastWarnings } from '../last-warnings.ts'
@@ -82,8 +82,7 @@ export async function deployStack(context: Context, flags: Flags, operands: read
     file === undefined
       ? await prepare(context, client, flags, operands)
       : await asPlanned(context, client, flags, operands, file)
-  const left = await leftVolumeTexts(client, prepared, flags.list('leave-volume'))
-  if (left.length > 0) throw new CliError(`${left.join('\n\n')}\n\nNothing was changed.`)
+  refuseAll(await leftVolumeTexts(client, prepared, flags.list('leave-volume')))
   await withLastWarnings(context, (last) => deployPrepared(context, flags, prepared, { ...asked, last }))
 }
 

@@ -9,7 +9,7 @@ import { isInFolder } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
 import { noteMovedIn, readMovedIn } from '../../docker/moved-in.ts'
-import { CliError, ignoreCliError } from '../../line/cli-error.ts'
+import { CliError, ignoreCliError, refuseAll } from '../../line/cli-error.ts'
 import { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { setRunning } from '../stack/set-running.ts'
@@ -17,7 +17,7 @@ import { stackServices } from '../stack/stack-objects.ts'
 import { stopInOrder } from '../stack/stop-in-order.ts'
 import { move } from '../volume/transfers.ts'
 import type { DataSite } from './data-site.ts'
-import { isFile, type MountedPath } from './mounted-paths.ts'
+import { isFile, type MountedPath } from './project-paths.ts'
 import { sizeText } from './take-over.ts'
 import { volumeMounts } from './volume-origins.ts'
 
@@ -40,7 +40,7 @@ export async function planCarry(site: DataSite): Promise<CarryPlan> {
   const refusals = change.paths.flatMap((path) => placeRefusal(site, path) ?? [])
   if (first && !site.mayLook)
     refusals.push(`only an admin may carry ${goalOf(first)}: ask one to run \`${PROGRAM} up\``)
-  refuse(refusals)
+  refuseAll(refusals.map(printable))
   const Carries = carried.map((path) => carryOf(site, path))
   const request = { Carries, Services: change.wanted.map(({ Name = '' }) => Name) }
   const { Plans = [] } = first ? await ask(site, 'carry-plan', request, ' Nothing was changed.') : {}
@@ -48,7 +48,10 @@ export async function planCarry(site: DataSite): Promise<CarryPlan> {
   const busy = planned.flatMap(({ Name, Node, Busy }) => (Busy ? `cannot carry ${Name}: on node ${Node}, ${Busy}` : []))
   const undecided = planned.filter(({ HasChanged, Volume }) => HasChanged && !flags.list('use-volume').includes(Volume))
   // As for edits: while the services run on the volume, that is certainly their data.
-  refuse([...(flags.on('dry-run') ? [] : busy), ...undecided.filter(({ Users }) => Users.length === 0).map(choiceText)])
+  refuseAll([
+    ...(flags.on('dry-run') ? [] : busy.map(printable)),
+    ...undecided.filter(({ Users }) => Users.length === 0).map(choiceText),
+  ])
   return {
     text: planned.map((one) => `${printable(carryText(one))}\n\n`).join(''),
     warnings: [...busy, ...planned.flatMap(leftoverWarning), ...undecided.map(changedText)].map(printable),
@@ -63,7 +66,11 @@ export async function planCarry(site: DataSite): Promise<CarryPlan> {
 
 /** For commands other than `up`, which do not deploy all that a carry stops. @throws {CliError} */
 export function refuseCarry(paths: readonly MountedPath[]): void {
-  refuse(paths.flatMap((path) => (path.carry ? `first run \`${PROGRAM} up\`, which carries ${goalOf(path)}` : [])))
+  refuseAll(
+    paths.flatMap((path) =>
+      path.carry ? printable(`first run \`${PROGRAM} up\`, which carries ${goalOf(path)}`) : [],
+    ),
+  )
 }
 
 /** The volumes and folders that services may stop mounting, because their data is carried, or has been. */
@@ -76,11 +83,6 @@ export function carriedSources({ change, movedIn }: DataSite): readonly string[]
       CarriedAt ? (IsInVolume ? Path : Volume) : [],
     ),
   ]
-}
-
-function refuse(refusals: readonly string[]): void {
-  const lines = refusals.map((text) => text.split('\n').map(printable).join('\n'))
-  if (lines.length > 0) throw new CliError(`${lines.join('\n\n')}\n\nNothing was changed.`)
 }
 
 /** The path around this one whose carry takes it along. */
@@ -166,7 +168,9 @@ function choiceText(one: Planned): string {
     `${changedText(one)}.`,
     `To go on with the folder as it is, and keep the volume under another name, add: --leave-volume ${one.Volume}`,
     `To go on with the volume's data, and keep the folder under another name, add: --use-volume ${one.Volume}`,
-  ].join('\n')
+  ]
+    .map(printable)
+    .join('\n')
 }
 
 async function carry(site: DataSite, request: CarryRequest, planned: readonly Planned[]): Promise<void> {

@@ -1,7 +1,6 @@
 // Plans what happens to a project's data before its release is stored, and carries that out.
 
 import { mkdirSync } from 'node:fs'
-import { resolve } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
 import { writtenVolumes } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
@@ -17,7 +16,7 @@ import { folderIdOf } from '../../../lib/files/folder-id.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
 import { ignoreDaemonError } from '../../docker/client.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { CliError, refuseAll } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { mayExist, requireReadable, writeDataArchive } from '../stack/data-archive.ts'
 import { type DataSource, fillVolumes, planFills, rememberSource, replaceVolume } from '../stack/fill-volumes.ts'
@@ -29,10 +28,10 @@ import { type FolderState, readFolder, seenFolder } from './folder-state.ts'
 import { runningText } from './installation.ts'
 import { findLeftData, requireComposeData } from './left-data.ts'
 import { composeWriters, composeWriterText, isWritten, liveFolder, liveFolderText } from './live-folders.ts'
-import { hasContents, type MountedPath } from './mounted-paths.ts'
 import { frozenText, hasNewMounts, mountsText, stayingText } from './mounts-text.ts'
-import { isFolderOfNode } from './node-paths.ts'
+import { isFolderOfNode, nodePaths } from './node-paths.ts'
 import { pinnedNodes } from './one-node.ts'
+import { hasContents, isNamedBy, type MountedPath } from './project-paths.ts'
 import { earlierFills } from './renamed-project.ts'
 import { sendEdits } from './send-edits.ts'
 import { folderRecord, planStaying, type StayingPath, stayingPaths } from './staying-folders.ts'
@@ -73,7 +72,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const fresh = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
   const origins = volumeOrigins(change, installation, flags.on('take-volumes'))
   const originals = takeOver.originalsOf(origins)
-  const contents = await contentsOf(site, [
+  const contents = await boundContents(site, [
     ...fresh.flatMap(bindPaths),
     ...originals.flatMap((one) => takeOver.directoryOf(one) ?? []),
   ])
@@ -86,7 +85,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const carry = await planCarry(site)
   const draft = await planFolders(site, left)
   planCopies(site, origins, sizeOf, draft)
-  refuse(draft)
+  refuseAll(draft.refusals)
   const staying = site.mayLook ? await planStaying(site) : undefined
   const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
   const formerNodes = Object.fromEntries(onNodes.map(({ service, node }) => [service, node]))
@@ -140,7 +139,7 @@ export async function planData(site: DataSite): Promise<DataPlan> {
 /** The part of `planData` for services that are deployed already. @throws {CliError} */
 export async function planFolderEdits(site: DataSite): Promise<Pick<DataPlan, 'warnings' | 'apply'>> {
   const draft = await planFolders(site)
-  if (site.flags.changed('send')) refuse(draft)
+  if (site.flags.changed('send')) refuseAll(draft.refusals)
   return {
     warnings: draft.warnings,
     apply: async () => {
@@ -165,12 +164,24 @@ async function planFolders(site: DataSite, left: readonly LeftData[] = []): Prom
   return draft
 }
 
-function refuse({ refusals }: Draft): void {
-  if (refusals.length > 0) throw new CliError(`${refusals.join('\n\n')}\n\nNothing was changed.`)
-}
-
 function bindPaths(spec: ServiceSpec): readonly string[] {
   return commonBindSources(spec).flatMap(({ path }) => (isSystemPath(path) ? [] : path))
+}
+
+/** Only a dry run measures a folder that stays. Nothing depends on its size, and the service is down while a first `up` plans. */
+async function boundContents(site: DataSite, paths: readonly string[]): Promise<readonly PathContentsJson[]> {
+  const { context, flags, change, nodes, mayLook } = site
+  const staying = mayLook && !flags.on('dry-run') ? stayingPaths(change.paths).map(({ folder }) => folder.Path) : []
+  const places = paths
+    .filter((path) => staying.includes(path))
+    .flatMap((Path) => nodes.map(({ ID }) => ({ Path, NodeID: ID })))
+  const others = paths.filter((path) => !staying.includes(path))
+  const [found, measured] = await Promise.all([nodePaths(await context.client(), places), contentsOf(site, others)])
+  const present = found.filter(({ FolderID }) => FolderID !== '')
+  return [
+    ...measured,
+    ...present.map(({ NodeID, Node, Path, IsEmpty }) => ({ NodeID, Node, Path, SizeBytes: IsEmpty ? 0 : -1 })),
+  ]
 }
 
 async function contentsOf(
@@ -180,10 +191,6 @@ async function contentsOf(
   if (!mayLook || paths.length === 0) return []
   const query = new URLSearchParams([...new Set(paths)].map((path): [string, string] => ['path', path]))
   return await (await context.client()).json('GET', `/swarmd/path-contents?${query.toString()}`)
-}
-
-function isNamedBy(given: string, { name, path }: MountedPath): boolean {
-  return given === name || resolve(given) === path
 }
 
 function requireDataPaths({ flags, change: { paths } }: DataSite): void {

@@ -20,8 +20,8 @@ import { pathBelow } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
-import { CliError } from '../../line/cli-error.ts'
-import { isFile, type MountedPath } from './mounted-paths.ts'
+import { refuseAll } from '../../line/cli-error.ts'
+import { isFile, type MountedPath } from './project-paths.ts'
 
 /** A project that is about to be deployed, and what the cluster has of it. */
 export interface DataChange {
@@ -61,7 +61,7 @@ export function refuseDataSwitch(change: DataChange, given: readonly string[], {
       .map(([old, next]) => switchText(stack, spec.Name ?? '', old, next))
   })
   faults.push(...paths.flatMap((path) => [...splitFolders(stack, path, paths), ...widened(change, path, mayLeave)]))
-  if (faults.length > 0) throw new CliError(`${faults.join('\n\n')}\n\nNothing was changed.`)
+  refuseAll(faults)
 }
 
 /** With the files that travel, which are no mounts of the spec. */

@@ -11,7 +11,7 @@ import { scopedName } from '../../compose/names.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
-import type { Deployed } from './mounted-paths.ts'
+import type { Deployed } from './project-paths.ts'
 
 /**
  * @param refresh asks the nodes first, for an admin

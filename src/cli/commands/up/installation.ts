@@ -13,7 +13,6 @@ import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW, MISSING_HEADER, NODE_LABEL } from '../../docker/cluster-view.ts'
 import { anyOf } from '../../line/flags.ts'
 import { type EngineVolume, engineVolumes, type ListedVolume, lookalikeNodes } from './engine-volumes.ts'
-import type { FoundProject } from './find-project.ts'
 import { localEngine } from './local-engine.ts'
 
 export interface ComposeContainer {
@@ -171,28 +170,6 @@ async function containersOf(
 function failingCheck({ State, Config: { Healthcheck } }: Inspected): readonly string[] | undefined {
   const fails = (State.Health?.FailingStreak ?? 0) >= (Healthcheck?.Retries || DEFAULT_RETRIES)
   return fails ? (Healthcheck?.Test ?? []) : undefined
-}
-
-/** Compose may have run the project's folder under another name, from its flag -p. */
-export async function otherNameWarnings(
-  context: Context,
-  { name, isNamed, settings }: FoundProject,
-  { containers, local }: Installation,
-): Promise<readonly string[]> {
-  if (isNamed || containers.length > 0) return []
-  const filters = { label: anyOf([`${LABEL}.project.working_dir=${settings.directory}`]) }
-  const request = { headers: CLUSTER_VIEW, filters, query: { all: '1' } }
-  const lists = [await context.client(), local].map(
-    async (client) =>
-      (await client?.json<readonly Listed[]>('GET', '/containers/json', request).catch(ignoreDaemonError)) ?? [],
-  )
-  const names = new Set((await Promise.all(lists)).flat().map(({ Labels }) => Labels?.[`${LABEL}.project`] ?? name))
-  return [...names]
-    .filter((other) => other !== name)
-    .map(
-      (other) =>
-        `Compose knows this folder as the project ${printable(other)}. To take over its data, add -p ${printable(other)}`,
-    )
 }
 
 export function placeText({ node }: { readonly node: string }): string {

@@ -26,7 +26,7 @@ import type { DataChange } from './data-switches.ts'
 import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { readFolder } from './folder-state.ts'
 import type { ComposeContainer } from './installation.ts'
-import { hasContents, isFile, type MountedPath } from './mounted-paths.ts'
+import { hasContents, isFile, type MountedPath } from './project-paths.ts'
 import { subpathOf } from './project-volumes.ts'
 import { volumeMounts } from './volume-origins.ts'
 

@@ -37,10 +37,13 @@ export function isWritten({ State }: VolumeJson): boolean {
 }
 
 export function liveFolderText({ name }: LocalPath, live: VolumeJson): string {
-  const { Name, Node } = live
+  const { Name, Node, Stacks = {} } = live
+  const stops = [...new Set(Object.values(Stacks))].flatMap((stack) =>
+    stack ? `\`${PROGRAM} compose -p ${stack} stop\`` : [],
+  )
   return [
     `${name} has the live data of ${usersText(live)} (${Name} on ${Node}), so a copy of it may be damaged.`,
-    `To copy it, first stop that project with \`${PROGRAM} compose -p PROJECT stop\`.`,
+    `To copy it, first stop ${stops.length > 0 ? `its users with ${stops.join(' and ')}` : 'its users'}.`,
     `To start with an empty volume, add: --leave-volume ${Name}`,
     `To write to the same folder, set x-swarmctl.mounts.${quote(name)} to node.`,
   ]

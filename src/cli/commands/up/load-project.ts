@@ -9,10 +9,11 @@ import type { ComposeMount } from './compose-folders.ts'
 import { type ComposeNetworks, composeNetworks } from './compose-networks.ts'
 import { withDisabledChecks } from './disabled-checks.ts'
 import type { FoundProject } from './find-project.ts'
-import { type Deployed, type MountedPath, mountedPaths } from './mounted-paths.ts'
+import { mountedPaths } from './mounted-paths.ts'
 import { withProjectDefaults } from './project-defaults.ts'
 import { projectInputs } from './project-inputs.ts'
 import { withProjectNetworks } from './project-networks.ts'
+import type { Deployed, MountedPath, Project } from './project-paths.ts'
 import { withBoundFolders, withMountedPaths, withNamedVolumes, withStayingTasks } from './project-volumes.ts'
 import { propagationWarnings } from './propagation-warnings.ts'
 import { withValidNames } from './service-names.ts'
@@ -23,6 +24,14 @@ export interface LoadedProject {
   readonly paths: readonly MountedPath[]
   readonly composeNetworks: ComposeNetworks
   readonly warnings: readonly string[]
+}
+
+type ProjectFiles = Pick<FoundProject, 'name' | 'files' | 'settings' | 'isCompatible'>
+
+/** All that does not depend on the cluster. `model` still has its bind mounts. */
+interface ReadFiles extends Omit<LoadedProject, 'paths'> {
+  readonly project: Project
+  readonly inputs: readonly string[]
 }
 
 /**
@@ -36,19 +45,21 @@ export async function loadWithFolders(
 ): Promise<LoadedProject> {
   const isOpen = ({ kind, dataIn, chosenPlace }: MountedPath): boolean =>
     kind === 'data' && (!dataIn || (chosenPlace ?? dataIn) !== dataIn)
+  const read = readFiles(project)
   const first = await Promise.resolve()
-    .then(() => loadProject(project, deployed))
+    .then(() => withPaths(read, deployed))
     .catch(ignoreCliError)
   if (first && !first.paths.some(isOpen)) return first
   const composeMounts = await ask()
-  return first && composeMounts.length === 0 ? first : loadProject(project, { ...deployed, composeMounts })
+  return first && composeMounts.length === 0 ? first : withPaths(read, { ...deployed, composeMounts })
 }
 
 /** @throws {ComposeError | CliError} */
-export function loadProject(
-  { name: stack, files, settings, isCompatible }: Pick<FoundProject, 'name' | 'files' | 'settings' | 'isCompatible'>,
-  deployed: Deployed,
-): LoadedProject {
+export function loadProject(project: ProjectFiles, deployed: Deployed): LoadedProject {
+  return withPaths(readFiles(project), deployed)
+}
+
+function readFiles({ name: stack, files, settings, isCompatible }: ProjectFiles): ReadFiles {
   const loaded = loadCompose(files, settings)
   const warnings = [...loaded.warnings]
   const warn = (text: string): void => void warnings.push(text)
@@ -56,17 +67,21 @@ export function loadProject(
   const connected = withProjectNetworks(stack, named, isCompatible ? ['-', '_'] : ['-'], warn)
   // `volumes_from` must copy anonymous volumes with their names, and bind mounts before files that travel leave the model.
   const model = withSharing(withNamedVolumes(withBoundFolders(connected, settings.directory)))
-  const project = { stack, root: settings.directory, home: settings.environment.HOME }
-  const inputs = projectInputs({ files, settings }, model)
-  const paths = mountedPaths(model, project, deployed, warn).map((one) => ({
+  return {
+    model,
+    warnings,
+    project: { stack, root: settings.directory, home: settings.environment.HOME },
+    inputs: projectInputs({ files, settings }, model, loaded.otherFiles),
+    composeNetworks: composeNetworks(stack, named),
+  }
+}
+
+function withPaths({ model, project, inputs, ...read }: ReadFiles, deployed: Deployed): LoadedProject {
+  const warnings = [...read.warnings]
+  const paths = mountedPaths(model, project, deployed, (text) => void warnings.push(text)).map((one) => ({
     ...one,
     hasInputs: inputs.some((input) => isInFolder(one.path, input)),
   }))
   warnings.push(...propagationWarnings(paths))
-  return {
-    model: withStayingTasks(withMountedPaths(model, paths)),
-    paths,
-    warnings,
-    composeNetworks: composeNetworks(stack, named),
-  }
+  return { ...read, model: withStayingTasks(withMountedPaths(model, paths)), paths, warnings }
 }

@@ -10,7 +10,7 @@ import { PROGRAM } from '../../line/program.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
 import type { DataChange } from './data-switches.ts'
 import type { FolderState } from './folder-state.ts'
-import { hasContents, type MountedPath, type PathUse } from './mounted-paths.ts'
+import { hasContents, type MountedPath, type PathUse } from './project-paths.ts'
 import { subpathOf } from './project-volumes.ts'
 import { folderRecord } from './staying-folders.ts'
 import { sizeText } from './take-over.ts'
@@ -99,6 +99,8 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
 }
 
 function placesText(places: readonly { readonly Node: string; readonly SizeBytes: number }[]): string {
-  const texts = places.map(({ Node, SizeBytes }) => `${printable(Node)} (${sizeText(SizeBytes)})`)
+  const texts = places.map(({ Node, SizeBytes }) =>
+    SizeBytes < 0 ? printable(Node) : `${printable(Node)} (${sizeText(SizeBytes)})`,
+  )
   return texts.length === 0 ? '' : `, on ${someOf(texts, NAMED_NODES)}`
 }

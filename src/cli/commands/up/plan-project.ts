@@ -4,6 +4,7 @@ import { isRunService } from '../../../api/projects/run-service.ts'
 import type { MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { displayImage, withDefaultTag } from '../../../api/validation/image-reference.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { firstVolumeName } from '../../../api/volumes/project-names.ts'
@@ -29,21 +30,15 @@ import { type ContainerNames, containerNamesIn, withContainerNames } from './con
 import { clusterVolumes, deployedProject, leaving } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
 import { keepingHandMade } from './hand-made-objects.ts'
-import {
-  type Installation,
-  otherNameWarnings,
-  readInstallation,
-  runningText,
-  secondRunText,
-  UNREAD_INSTALLATION,
-} from './installation.ts'
+import { type Installation, readInstallation, runningText, secondRunText, UNREAD_INSTALLATION } from './installation.ts'
 import { type LoadedProject, loadWithFolders } from './load-project.ts'
 import { neighbourWarnings } from './lost-neighbours.ts'
-import type { MountedPath } from './mounted-paths.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
 import { onNode, projectNode } from './one-node.ts'
 import { withOptionalServices } from './optional-services.ts'
+import { checkOtherNames } from './other-names.ts'
 import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
+import type { MountedPath } from './project-paths.ts'
 import { type Pulled, PulledImages } from './pulled-images.ts'
 import { withReadableRouteFiles } from './route-files.ts'
 import { orphans, orphanWarnings, serviceKeyOf, withDependencies, withScale } from './selection.ts'
@@ -147,8 +142,11 @@ export async function planProject(
     choice.isForEdits || role !== undefined
       ? UNREAD_INSTALLATION
       : await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
+  const isNew = !movedIn.Guards?.length && !known.some(({ Labels }) => Labels[STACK_LABEL] === stack)
   const namesakes =
-    current.length === 0 && role === undefined ? await otherNameWarnings(context, project, installation) : []
+    current.length === 0 && role === undefined
+      ? await checkOtherNames(context, given, project, installation, isNew)
+      : []
   // These come before the refusals, so that the user reads them while Compose still serves.
   const starting = selected.filter((key) => !isDeployed(key)).map((key) => scopedName(stack, key))
   const moving = installation.containers.filter(({ service }) => starting.includes(service))

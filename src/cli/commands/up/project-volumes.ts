@@ -6,7 +6,7 @@ import { anonymousVolume } from '../../../api/volumes/project-names.ts'
 import { resolveSource, slashed } from '../../../lib/files/local-path.ts'
 import { compact } from '../../compose/fields.ts'
 import type { ComposeModel, ServiceModel, VolumeModel, VolumeMountModel } from '../../compose/model.ts'
-import { isOfProject, type MountedPath } from './mounted-paths.ts'
+import { isOfProject, type MountedPath } from './project-paths.ts'
 
 /** Names the anonymous volumes, so that their data outlives a task, as it outlives a container that Compose creates again. */
 export function withNamedVolumes(model: ComposeModel): ComposeModel {

@@ -2,7 +2,7 @@
 
 import { printable } from '../../../lib/text/escape-units.ts'
 import { place } from '../../compose/node.ts'
-import type { MountedPath } from './mounted-paths.ts'
+import type { MountedPath } from './project-paths.ts'
 
 export function propagationWarnings(paths: readonly MountedPath[]): readonly string[] {
   return paths

@@ -15,7 +15,7 @@ import { scopedName } from '../../compose/names.ts'
 import type { DataChange } from './data-switches.ts'
 import { deployedProject } from './deployed-project.ts'
 import { normalized } from './find-project.ts'
-import type { MountedPath, PathUse } from './mounted-paths.ts'
+import type { MountedPath, PathUse } from './project-paths.ts'
 
 /**
  * Warns of each mount that is new in the cluster.

@@ -1,8 +1,10 @@
 // Plans what the cluster must remember of the data paths that stay in Compose's folders.
 
+import { isDeepStrictEqual } from 'node:util'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { ComposeFolder } from '../../../api/rbac/moved-in.ts'
 import type { NodePathJson, VolumeJson, VolumeSourceRequest } from '../../../api/volumes/json.ts'
+import { isClaimOf, type VolumeSlot } from '../../../api/volumes/record.ts'
 import { folderIdOf } from '../../../lib/files/folder-id.ts'
 import { isInFolder } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -14,8 +16,8 @@ import { rememberSource } from '../stack/fill-volumes.ts'
 import type { FolderPlace } from './compose-folders.ts'
 import type { DataSite } from './data-site.ts'
 import { readSmallFolder, seenFolder } from './folder-state.ts'
-import { hasContents, type MountedPath } from './mounted-paths.ts'
 import { nodePaths, pathAt } from './node-paths.ts'
+import { hasContents, type MountedPath } from './project-paths.ts'
 
 export type StayingPath = MountedPath & { readonly folder: FolderPlace }
 
@@ -30,8 +32,17 @@ export function stayingPaths(paths: readonly MountedPath[]): readonly StayingPat
 
 /** The record that says where the folder is now; undefined before the first `up`. */
 export function folderRecord(stack: string, path: string, volumes: readonly VolumeJson[]): VolumeJson | undefined {
-  const isOwn = (slot: string): boolean => slot.startsWith(scopedName(stack, ''))
-  return volumes.find(({ Name, Slots }) => isFolder(Name) && Name === path && Slots.some(isOwn))
+  const isOwn = (volume: VolumeJson): boolean => claimsOf(volume).some((claim) => isClaimOf(stack, claim))
+  return volumes.find((volume) => isFolder(volume.Name) && volume.Name === path && isOwn(volume))
+}
+
+/** `Slots` leaves out removed services if another one has a claim, and `Stacks` the services that have had no task yet. */
+function claimsOf({ Slots, Stacks = {} }: VolumeJson): readonly Pick<VolumeSlot, 'service' | 'stack'>[] {
+  const others = Slots.map((slot) => slot.replace(/\.\d+$/, '')).filter((service) => !Object.hasOwn(Stacks, service))
+  return [
+    ...Object.entries(Stacks).map(([service, stack]) => ({ service, stack })),
+    ...others.map((service) => ({ service })),
+  ]
 }
 
 /** For admins. Changes nothing. @throws {CliError} if a node does not answer */
@@ -70,12 +81,17 @@ export async function planStaying(site: DataSite): Promise<StayingPlan> {
     apply: async () => {
       // Without a claim, a task would not wait for the folder's node, so the claims come first.
       for (const { path, there } of added) await claim(site, path, there)
-      if (entries.every((entry) => stored.some((one) => JSON.stringify(one) === JSON.stringify(entry)))) return
+      if (entries.every((entry) => stored.some((one) => hasFieldsOf(one, entry)))) return
       const { Folders = [] } = await readMovedIn(client, change.stack)
       const others = Folders.filter(({ Name }) => !entries.some((entry) => entry.Name === Name))
       await noteMovedIn(client, change.stack, { Folders: [...others, ...entries] })
     },
   }
+}
+
+/** The leader adds fields of its own when it carries the data, and stores none that is undefined. */
+function hasFieldsOf(stored: ComposeFolder, entry: ComposeFolder): boolean {
+  return (Object.keys(entry) as (keyof ComposeFolder)[]).every((key) => isDeepStrictEqual(stored[key], entry[key]))
 }
 
 /** A path inside or around another folder is where that one is now. */

@@ -1,7 +1,6 @@
 // What `up` does about mounted files that tasks have changed (api/mounts/written-files.ts): it refuses another version of such a file until
 // the user has chosen one, and hands that choice to the nodes in a label.
 
-import { resolve } from 'node:path'
 import { LEVELS } from '../../../api/feature-levels.ts'
 import {
   contentDigest,
@@ -15,8 +14,8 @@ import { hasJobMode } from '../../../api/object-facts.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { decodePack } from '../../../api/stacks/file-pack.ts'
-import type { PackedMount } from '../../../api/stacks/project-files.ts'
-import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
+import { type PackedMount, WRITTEN_BY_LABEL } from '../../../api/stacks/project-files.ts'
+import { STACK_LABEL, type StackPlan } from '../../../api/stacks/stack-plan.ts'
 import type { WriteChoice } from '../../../api/stacks/write-choices.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
@@ -27,11 +26,11 @@ import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { ApiClient } from '../../docker/client.ts'
 import { featureLevel } from '../../docker/feature-level.ts'
-import { CliError } from '../../line/cli-error.ts'
+import { refuseAll } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
-import type { MountedPath } from './mounted-paths.ts'
+import { isNamedBy, type MountedPath } from './project-paths.ts'
 import { upCommandText } from './up-command.ts'
 
 export interface WrittenSite {
@@ -94,7 +93,7 @@ export async function withSettledWrites(
       return mounted && !hasJobMode(spec) ? [{ ...mount, spec, mounted }] : []
     }),
   )
-  const hasWriters = site.volumes.some(({ Name }) => writerOf(Name)?.serviceName.startsWith(scopedName(stack, '')))
+  const hasWriters = site.volumes.some(({ Labels }) => WRITTEN_BY_LABEL in Labels && Labels[STACK_LABEL] === stack)
   const newData = hasWriters ? paths.filter(({ kind, dataIn }) => kind === 'data' && !dataIn) : []
   if (mounts.length + newData.length === 0) return desired
   const client = await context.client()
@@ -110,8 +109,8 @@ export async function withSettledWrites(
   const refusals = newData.flatMap((path) => droppedText(site, path, written.Files) ?? [])
   const choices = new Map<KeptMount, WriteChoice | undefined>()
   for (const mount of mounts) {
-    const { name, path } = mount.mounted
-    const sends = flags.list('send').some((given) => given === name || resolve(given) === path)
+    const { name } = mount.mounted
+    const sends = flags.list('send').some((given) => isNamedBy(given, mount.mounted))
     const keeps = flags.list('use-volume').some((volume) => writerOf(volume)?.serviceName === mount.spec.Name)
     const conflicts = conflictsOf(desired, mount, written.Files, sends)
     const earlier = isEdited(mount) ? undefined : writeChoices(mount.spec.Labels).get(mount.path)
@@ -121,7 +120,7 @@ export async function withSettledWrites(
       context.stderr.write(`--send: ${printable(name)} has no edits, so ${mount.spec.Name} keeps what it has written\n`)
     choices.set(mount, choice)
   }
-  if (refusals.length > 0) throw new CliError(`${refusals.join('\n\n')}\n\nNothing was changed.`)
+  refuseAll(refusals)
   return withSpecs(desired, (spec) => {
     const own = [...choices]
       .filter(([mount]) => mount.spec === spec)
