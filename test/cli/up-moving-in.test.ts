@@ -110,13 +110,13 @@ t.test('the files are read once, also if the nodes are asked for folders', async
 })
 
 t.test('the stack of a claim or label decides, not the start of a name', async (t) => {
-  const record = (NodeID: string, Slots: readonly string[], Stacks: object): VolumeJson =>
+  const record = (NodeID: string, Slots: readonly string[], Stacks?: readonly string[]): VolumeJson =>
     ({ Name: DATA, NodeID, Node: NodeID, Slots, Stacks }) as VolumeJson
-  const other = record('n1', ['shop_x_db.1'], { shop_x_db: 'shop_x' })
+  const other = record('n1', ['shop_x_db.1'], ['shop_x'])
   const nodeOf = (...volumes: readonly VolumeJson[]) => folderRecord('shop', DATA, volumes)?.NodeID
-  t.equal(nodeOf(other, record('n2', ['shop_db.1'], { shop_db: 'shop' })), 'n2')
-  t.equal(nodeOf(other, record('n2', ['shop_db.1'], {})), 'n2', 'before the first task')
-  t.equal(nodeOf(record('n2', ['blog_db.1'], { blog_db: 'blog', shop_db: 'shop' })), 'n2', 'shared, and after down')
+  t.equal(nodeOf(other, record('n2', ['shop_db.1'], ['shop'])), 'n2')
+  t.equal(nodeOf(other, record('n2', ['shop_db.1'])), 'n2', 'a folder that is not kept yet')
+  t.equal(nodeOf(record('n2', ['blog_db.1'], ['blog', 'shop'])), 'n2', 'shared, and after down')
   t.match(liveFolderText({ name: './data', path: DATA }, other), '`swarmctl compose -p shop_x stop`')
 
   const { context, seen } = daemon()

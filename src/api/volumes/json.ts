@@ -25,8 +25,8 @@ export interface VolumeJson {
     | 'diverged'
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
-  /** the stack of each service with a claim, if that is known; empty: none. Absent from a swarmd of 0.9.0. */
-  readonly Stacks?: Readonly<Record<string, string>>
+  /** Only for a folder that projects have kept from Compose: the stacks that claim it. */
+  readonly Stacks?: readonly string[]
   /** where each service has last mounted the volume, if that is known */
   readonly Targets: Readonly<Record<string, string>>
   /** the image with which each service has last used the volume */

@@ -37,10 +37,8 @@ export function isWritten({ State }: VolumeJson): boolean {
 }
 
 export function liveFolderText({ name }: LocalPath, live: VolumeJson): string {
-  const { Name, Node, Stacks = {} } = live
-  const stops = [...new Set(Object.values(Stacks))].flatMap((stack) =>
-    stack ? `\`${PROGRAM} compose -p ${stack} stop\`` : [],
-  )
+  const { Name, Node, Stacks = [] } = live
+  const stops = Stacks.map((stack) => `\`${PROGRAM} compose -p ${stack} stop\``)
   return [
     `${name} has the live data of ${usersText(live)} (${Name} on ${Node}), so a copy of it may be damaged.`,
     `To copy it, first stop ${stops.length > 0 ? `its users with ${stops.join(' and ')}` : 'its users'}.`,

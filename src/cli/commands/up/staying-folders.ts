@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { ComposeFolder } from '../../../api/rbac/moved-in.ts'
 import type { NodePathJson, VolumeJson, VolumeSourceRequest } from '../../../api/volumes/json.ts'
-import { isClaimOf, type VolumeSlot } from '../../../api/volumes/record.ts'
+import { isClaimOf } from '../../../api/volumes/record.ts'
 import { folderIdOf } from '../../../lib/files/folder-id.ts'
 import { isInFolder } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -32,17 +32,10 @@ export function stayingPaths(paths: readonly MountedPath[]): readonly StayingPat
 
 /** The record that says where the folder is now; undefined before the first `up`. */
 export function folderRecord(stack: string, path: string, volumes: readonly VolumeJson[]): VolumeJson | undefined {
-  const isOwn = (volume: VolumeJson): boolean => claimsOf(volume).some((claim) => isClaimOf(stack, claim))
+  // Only a folder that no project has kept lacks `Stacks`.
+  const isOwn = ({ Stacks, Slots }: VolumeJson): boolean =>
+    Stacks?.includes(stack) ?? Slots.some((service) => isClaimOf(stack, { service }))
   return volumes.find((volume) => isFolder(volume.Name) && volume.Name === path && isOwn(volume))
-}
-
-/** `Slots` leaves out removed services if another one has a claim, and `Stacks` the services that have had no task yet. */
-function claimsOf({ Slots, Stacks = {} }: VolumeJson): readonly Pick<VolumeSlot, 'service' | 'stack'>[] {
-  const others = Slots.map((slot) => slot.replace(/\.\d+$/, '')).filter((service) => !Object.hasOwn(Stacks, service))
-  return [
-    ...Object.entries(Stacks).map(([service, stack]) => ({ service, stack })),
-    ...others.map((service) => ({ service })),
-  ]
 }
 
 /** For admins. Changes nothing. @throws {CliError} if a node does not answer */

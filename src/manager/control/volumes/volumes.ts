@@ -228,9 +228,6 @@ export function volumeRenderer(
       ...(volume.owner !== undefined && { Owner: volume.owner }),
       State: stateOf(view, volume, names.has(spec.Name)),
       Slots: shownSlots(view, volume).map(({ service, slot }) => `${service}.${slot}`),
-      Stacks: Object.fromEntries(
-        volume.slots.flatMap(({ service, stack }) => (stack === undefined ? [] : [[service, stack]])),
-      ),
       Images: Object.fromEntries(volume.slots.flatMap(({ service, image }) => (image ? [[service, image]] : []))),
       Targets: Object.fromEntries(volume.slots.flatMap(({ service, target }) => (target ? [[service, target]] : []))),
       CreatedAt: volume.meta.createdAt,
