@@ -83,11 +83,20 @@ t.test('only the ports that Compose had stay on its node, also with an address o
     { ...ON_N2, Hostname: 'n3', NodeID: 'n3' },
     { ...ON_N2, First: 80, Last: 80, Service: 'shop_db' },
   ]
-  const c = await moved(t, ports, taken, { 'io.swarmctl.publish.5432/tcp': '127.0.0.1' })
+  const c = await moved(t, ports, taken, { 'io.swarmctl.publish.5432/tcp': '127.0.0.1,10.0.0.0/8' })
   t.same(
     ['5432/tcp', '30000/tcp', '5432/udp', '8080/tcp'].map((port) => openOn(c, port).join()),
     ['n2,n3', 'n2', 'n1,n2,n3', 'n1,n2,n3'],
   )
+})
+
+t.test('a port on loopback alone is open on every node, until it gets another address or the label', async (t) => {
+  const c = await moved(t, [PG], [ON_N2], { 'io.swarmctl.publish.5432/tcp': '127.0.0.1,::1' })
+  t.same(openOn(c), ['n1', 'n2', 'n3'])
+  await label(c, 'n3')
+  t.same(openOn(c), ['n3'])
+  await c.update('shop_db', (spec) => ({ ...spec, Labels: { [STACK_LABEL]: 'shop' } }))
+  t.same(openOn(c), ['n2'])
 })
 
 t.test('the label moves the port or opens it everywhere, and replaces no task', async (t) => {

@@ -98,6 +98,12 @@ export function isLoopback6(text: string): boolean {
   return address?.family === 6 && address.value === 1n
 }
 
+/** An interface does not count, because `lo` may have public addresses too. */
+export function isLoopback(text: string): boolean {
+  const address = parseAddress(text)
+  return (address !== undefined && containsAddress(LOOPBACK, address)) || isLoopback6(text)
+}
+
 /** The error in one address, subnet or interface for a published port; undefined if the text is valid. */
 export function addressProblem(text: string): string | undefined {
   const quoted = JSON.stringify(text)

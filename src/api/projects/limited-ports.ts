@@ -3,7 +3,7 @@
 
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import { labelOfPort } from '../networks/publish-addresses.ts'
+import { addressesOfOpenPort, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
 import type { ComposePorts } from '../rbac/moved-in.ts'
 import { EVERY_NODE, SERVICE } from '../settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../spec.ts'
@@ -45,6 +45,9 @@ export function limitedPorts(
     return range.Service === spec.Name && isChosen && isIn(range, Protocol, TargetPort)
   }
   const limited = ports.flatMap((port) => {
+    // Such a port exposes nothing, and the programs that use it may run on any node.
+    const addresses = addressesOfOpenPort(spec, port)
+    if (addresses.length > 0 && addresses.every(isLoopback)) return []
     const ranges = new Map(taken.filter((range) => had(range, port)).map((range) => [range.NodeID, range]))
     const pins = [...ranges.values()].map((range) => composePin(Labels[STACK_LABEL] ?? '', range))
     return pins.length > 0 ? { port, pins } : []
