@@ -13,6 +13,8 @@ export const PUBLISH_LABEL_PREFIX = 'io.swarmctl.publish.'
 
 /** The label that names the node of all ports of a service (api/projects/limited-ports.ts). */
 export const PUBLISH_ON_LABEL = 'io.swarmctl.publish-on'
+/** The value of that label that names no node. */
+export const EVERY_NODE = 'every-node'
 
 export const TARGET_LABEL_PREFIX = `${PUBLISH_LABEL_PREFIX}target-`
 

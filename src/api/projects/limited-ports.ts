@@ -3,9 +3,9 @@
 
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import { addressesOfOpenPort, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
+import { addressesOfOpenPort, EVERY_NODE, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
 import type { ComposePorts } from '../rbac/moved-in.ts'
-import { EVERY_NODE, SERVICE } from '../settings/services.ts'
+import { SERVICE } from '../settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../spec.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { isPinnedTo, type MarkedNode, type NodePin, pinKey, publishPin } from './node-pin.ts'

@@ -1,10 +1,11 @@
 // What `up` ties to a node by its host name. A spec keeps the name of that day, because a changed spec would run jobs again, and stored
 // releases cannot change. So the nodes remember which pins mean them (manager/dispatcher/renamed-node.ts).
 
+import { EVERY_NODE } from '../networks/publish-addresses.ts'
 import { createHash } from 'node:crypto'
 import type { Node } from '../objects.ts'
 import { formerNodeName } from '../services/service-labels.ts'
-import { EVERY_NODE, SERVICE } from '../settings/services.ts'
+import { SERVICE } from '../settings/services.ts'
 import type { Labels, ServiceSpec, TaskSpec } from '../spec.ts'
 import { PROJECT_NODE_ID_LABEL, PROJECT_NODE_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'

@@ -1,5 +1,6 @@
 // Classifies an update: it only scales, restarts or rolls back a service, or it deploys something new.
 
+import { rollbackSpec } from './rollback-spec.ts'
 import { decodeLogin } from '../images/registry-login.ts'
 import type { Service } from '../objects.ts'
 import type { ServiceSpec } from '../spec.ts'
@@ -28,7 +29,7 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
   if (!isKnownLogin) return { kind: 'deploy', fields: ['the registry login'] }
   const [before, after] = [comparable(current.spec), comparable(spec)]
   if (isSameSpec(before, after)) return { kind: 'scale or restart', fields: [] }
-  if (current.previousSpec && isSameSpec(current.previousSpec, spec)) return { kind: 'roll back', fields: [] }
+  if (current.previousSpec && isSameSpec(rollbackSpec(current.previousSpec, current.spec), spec)) return { kind: 'roll back', fields: [] }
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
 }
 

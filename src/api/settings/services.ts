@@ -17,6 +17,7 @@ import { exposedKeys } from '../networks/exposed-keys.ts'
 import {
   MAX_ADDRESSES,
   PUBLISH_LABEL_PREFIX,
+  EVERY_NODE,
   PUBLISH_ON_LABEL,
   publishProblem,
   TARGET_LABEL_PREFIX,
@@ -41,8 +42,6 @@ const MAX_DRAIN_MS = 3_600_000
 /** every port of TCP and UDP */
 const MAX_EXPOSED = 2 * 65_535
 
-/** The value of `io.swarmctl.publish-on` that names no node. */
-export const EVERY_NODE = 'every-node'
 
 interface LocalPort {
   readonly published: number
@@ -272,7 +271,7 @@ export const SERVICE = {
   }),
   publishOn: row({
     label: PUBLISH_ON_LABEL,
-    help: 'the node on which the service’s published ports are open; `up` keeps the label',
+    help: 'the node on which the service’s published ports are open; `up` and rollbacks keep the label',
     format: formatOf(`${EVERY_NODE}, or a host name`, [EVERY_NODE], (text) => /^[\w.-]{1,253}$/.exec(text)?.[0]),
     unset: 'every node, but a port that `up` has taken over stays on the node where Compose had it',
     role: 'deployer',

@@ -2,6 +2,7 @@
 // period counts at once. Failures after that period count only from the second one on, because a single one may have nothing to do with the
 // new version.
 
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
@@ -154,7 +155,7 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
   const obstacle = target && obstacleToRollback(plan, target)
   if (target && !obstacle) {
     const rolledBack: Partial<Service> = {
-      spec: target,
+      spec: rollbackSpec(target, service.spec),
       // `Store.apply` replaces 0 with a new version, so that earlier failures of tasks with the same spec do not count.
       specVersion: 0,
       ...(service.writtenSlots && { failedSpecVersion: service.specVersion }),

@@ -1,10 +1,11 @@
 // Services that run on other nodes, while their ports are open only on a node that is down, drained or removed.
 
+import { EVERY_NODE } from '../../api/networks/publish-addresses.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { nodesOfPin, openingWords, portsText } from '../../api/projects/limited-ports.ts'
 import { pinKey } from '../../api/projects/node-pin.ts'
-import { EVERY_NODE, SERVICE } from '../../api/settings/services.ts'
+import { SERVICE } from '../../api/settings/services.ts'
 import type { StoreView } from '../store/types.ts'
 import { limitedPortsOf } from '../tasks/port-nodes.ts'
 import { isDown, isLive, isRunning } from '../tasks/slots.ts'

@@ -14,7 +14,7 @@ import { someOf } from '../../lib/text/some-of.ts'
 import type { Decision, ReconcileContext } from '../loop/controller.ts'
 import type { StoreView } from '../store/types.ts'
 import { outdatedSideOf } from '../tasks/carried-data.ts'
-import { hasRolledBackItself, lastGood, lastingRevisions, lastingServices } from './history.ts'
+import { hasRolledBackItself, lastGood, lastingRevisions, lastingServices, rollbackRevisions } from './history.ts'
 import { type Draft, nextTransaction } from './new-release.ts'
 import { restoringSteps } from './release-steps.ts'
 
@@ -40,7 +40,7 @@ export function startAutomaticRollback(
   const carried = [...named].filter((name) => services.has(name) && outdatedSideOf(view, points.get(name)?.spec))
   const unchanged = [...new Set([...moved, ...carried])]
   const isReturned = (name: string): boolean => named.has(name) && !unchanged.includes(name)
-  const revisions = new Map([...points].filter(([name]) => isReturned(name)))
+  const revisions = rollbackRevisions(view, stack, new Map([...points].filter(([name]) => isReturned(name))))
   const others = [...services].flatMap(([name, service]) => (isReturned(name) ? [] : [service]))
   const contents = [...revisions.values(), ...others]
   const newer = contents.filter(({ spec }) => {

@@ -1,5 +1,6 @@
 // Reads the history of a stack, and compares its services with it.
 
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { isRunService } from '../../api/projects/run-service.ts'
@@ -28,6 +29,26 @@ export function lastingServices(view: StoreView, stack: string): ReadonlyMap<str
 /** The revisions that a rollback to the release restores. */
 export function lastingRevisions(view: StoreView, release: Release): ReadonlyMap<string, Revision> {
   return withoutRuns(revisionsIn(view, release))
+}
+
+/** The revisions as a rollback writes them now. A service that is gone counts with its last spec. */
+export function rollbackRevisions(
+  view: StoreView,
+  stack: string,
+  revisions: ReadonlyMap<string, Revision>,
+): ReadonlyMap<string, Revision> {
+  const services = lastingServices(view, stack)
+  const lastOf = (name: string): Revision | undefined =>
+    view
+      .releasesOf(stack)
+      .flatMap((release) => revisionsIn(view, release).get(name) ?? [])
+      .at(-1)
+  return new Map(
+    [...revisions].map(([name, revision]) => {
+      const spec = rollbackSpec(revision.spec, (services.get(name) ?? lastOf(name) ?? revision).spec)
+      return [name, spec === revision.spec ? revision : { ...revision, spec }]
+    }),
+  )
 }
 
 function withoutRuns<T extends Service | Revision>(all: ReadonlyMap<string, T>): ReadonlyMap<string, T> {
@@ -77,9 +98,10 @@ export function lastGood(history: readonly Release[]): Release | undefined {
   return history.findLast(({ state }) => state === 'live')
 }
 
-/** Whether the stack's services are exactly those of the release. */
+/** Whether a rollback to the release would change no service. */
 export function isInPlace(view: StoreView, release: Release): boolean {
-  const [services, revisions] = [lastingServices(view, release.stack), lastingRevisions(view, release)]
+  const services = lastingServices(view, release.stack)
+  const revisions = rollbackRevisions(view, release.stack, lastingRevisions(view, release))
   return (
     services.size === revisions.size &&
     [...revisions].every(([name, revision]) => {

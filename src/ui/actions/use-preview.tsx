@@ -1,5 +1,6 @@
 // What an action will change, kept up to date while its dialog is open.
 
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ReleaseJson } from '../../api/releases/json.ts'
@@ -54,7 +55,7 @@ function useServicePreview(id: string | undefined, isRollback: boolean): Preview
   if (!isRollback) return { changes: isChanged && <FieldChanges fields={diffSpecs(shown.Spec, now.Spec)} />, ...change }
   if (now && !now.PreviousSpec) return { obstacle: 'The service has no earlier spec any more.' }
   const show = ({ Spec, PreviousSpec }: ServiceJson): ComponentChildren => {
-    const fields = diffSpecs(Spec, PreviousSpec)
+    const fields = diffSpecs(Spec, PreviousSpec && rollbackSpec(PreviousSpec, Spec))
     return fields.length > 0 ? (
       <FieldChanges fields={fields} />
     ) : (

@@ -1,5 +1,6 @@
 // Creates, updates, rolls back, removes and lists services.
 
+import { keptPortsWarning, rollbackSpec } from '../../../api/revisions/rollback-spec.ts'
 import { hasCredentials } from '../../../api/images/registry-login.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
@@ -137,7 +138,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...lastOldTasksWarning(wholeView(view), current, next),
-      ...(rollback ? [] : [...skippedStepsWarning(spec, current), ...leftVolumeWarnings(view, spec, current.spec)]),
+      ...(rollback ? keptPortsWarning(current.previousSpec ?? {}, next.spec) : [...skippedStepsWarning(spec, current), ...leftVolumeWarnings(view, spec, current.spec)]),
     ]
     return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })
@@ -192,7 +193,7 @@ function rolledBack(writer: Writer, view: StoreView, current: Service): Service 
   requireWayBack(view, current.previousSpec)
   const next: Service = {
     ...current,
-    spec: current.previousSpec,
+    spec: rollbackSpec(current.previousSpec, current.spec),
     specVersion: 0,
     previousSpec: current.spec,
     previousSpecVersion: current.specVersion,

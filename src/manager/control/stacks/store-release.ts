@@ -1,5 +1,6 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
+import { keptPortsWarning } from '../../../api/revisions/rollback-spec.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { userName } from '../../../api/cluster/audit.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
@@ -22,7 +23,7 @@ import type { Asker } from '../../rbac/authorize-change.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { cleanUpOf, isWaiting, nextRemovals } from '../../releases/clean-up.ts'
 import { currentNames } from '../../releases/current-names.ts'
-import { lastingRevisions, lastingServices, releasedServices } from '../../releases/history.ts'
+import { lastingRevisions, lastingServices, releasedServices, rollbackRevisions } from '../../releases/history.ts'
 import { type Content, type Draft, nextTransaction } from '../../releases/new-release.ts'
 import { outsideChanges, recordOf } from '../../releases/outside-changes.ts'
 import { partialRelease } from '../../releases/partial-release.ts'
@@ -129,18 +130,22 @@ export async function rollBackRelease(
   if (checkOnNodes && !isRepeated) await checkOnNodes(rollbackTarget(view, view.releasesOf(stack), request.Number))
   const asker: Asker = { caller, rights: rightsFor('rollback', rights) }
   let ofChanges: readonly string[] = []
+  let ofPorts: readonly string[] = []
   const stored = await store(context, caller, stack, (now): Intent => {
     const history = now.releasesOf(stack)
     const target = rollbackTarget(now, history, request.Number)
     requireRestorable(wholeView(now), target)
-    const steps = restoringSteps(now, stack, lastingRevisions(now, target))
+    const earlier = lastingRevisions(now, target)
+    const revisions = rollbackRevisions(now, stack, earlier)
+    ofPorts = [...revisions].flatMap(([name, { spec }]) => keptPortsWarning(earlier.get(name)?.spec ?? spec, spec))
+    const steps = restoringSteps(now, stack, revisions)
     const newest = history.at(-1)!
     const before = currentNames(now, stack)
-    const containerNames = restoredNames(before, target.containerNames, lastingRevisions(now, target).keys())
+    const containerNames = restoredNames(before, target.containerNames, revisions.keys())
     const keepsNames = renamings(before, containerNames).length === 0
     if (newest.state === 'live' && keepsNames && steps.every(({ action }) => action === 'keep'))
       return { outcome: 'unchanged', release: newest }
-    const contents = [...lastingRevisions(now, target).values()]
+    const contents = [...revisions.values()]
     const specs = contents.map(({ spec }) => spec)
     checkSteps(now, asker, stack, steps, specs)
     ofChanges = specs.flatMap((spec) => [...scaleDownWarnings(now, spec), ...externalMoveWarnings(now, spec)])
@@ -160,7 +165,7 @@ export async function rollBackRelease(
     stopped.length > 0
       ? [`these services stay stopped until \`${projectCommand('compose', stack)} start\`: ${stopped.join(', ')}`]
       : []
-  const warnings = [...rollbackWarnings(view, stack, specs), ...ofChanges, ...ofStop]
+  const warnings = [...rollbackWarnings(view, stack, specs), ...ofChanges, ...ofPorts, ...ofStop]
   return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }
 
