@@ -1,5 +1,6 @@
 // Which ports `up` takes over from Compose, and what its plan says about them.
 
+import { portsColumn } from '../../src/cli/commands/compose/ps.ts'
 import t from 'tap'
 import type { ComposePorts } from '../../src/api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson, ServiceJson } from '../../src/api/responses/docker-json.ts'
@@ -76,4 +77,16 @@ t.test("a host-mode port draws its task to its node, and another node's ufw is n
   t.equal(hostPortNode(db(PG), ports, NODES), undefined)
   const service = { Spec: db(PG), Endpoint: { Ports: [PG] } } as unknown as ServiceJson
   t.same(portWarnings([service], [node('n1', { Firewall: 'ufw' }), node('n2')], ports), [])
+})
+
+t.test('`up` warns of a port whose node is down or removed, and `compose ps` names the node', async (t) => {
+  const Ports = [PG, { PublishedPort: 80, TargetPort: 80 }]
+  const service = { Spec: db(...Ports), Endpoint: { Ports } } as unknown as ServiceJson
+  const down = { ...node('n1'), Status: { State: 'down' } } as NodeJson
+  const warned = (...nodes: readonly NodeJson[]): readonly string[] => portWarnings([service], nodes, [range(5432)])
+  t.same(warned(...NODES), [])
+  t.match(warned(down, node('n2')), [/its port 5432\/tcp on n1, which is down.*=every-node shop_db`/])
+  t.match(warned(node('n2')), [/on n1, which is not in the cluster/])
+  t.equal(portsColumn(service, [range(5432)], NODES), '5432->5432/tcp (only on n1), 80->80/tcp')
+  t.equal(portsColumn(service, [range(5432)], [node('n2')]), '5432->5432/tcp (on no node), 80->80/tcp')
 })

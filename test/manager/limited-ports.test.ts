@@ -1,5 +1,6 @@
 // On which nodes a port from Compose is open, beside a leader's real loops.
 
+import { closedPortNotes, limitedPortLines } from '../../src/manager/problems/closed-ports.ts'
 import t, { type Test } from 'tap'
 import { dataPlaneKey, type OverlayService } from '../../src/api/networks/data-plane.ts'
 import { withPortsOn } from '../../src/api/networks/ports-on-node.ts'
@@ -179,4 +180,19 @@ t.test('a task on another node runs without its host-mode port, until the label 
   await label(c, 'every-node')
   await c.clock.advance(60_000)
   t.same([assignedPorts(), problems(c)], [1, []])
+})
+
+t.test('`why` names the node of a port, and `node rm` the ports that it closes', async (t) => {
+  const c = await moved(t, [PG])
+  const why = (): readonly string[] => limitedPortLines(c.store, c.store.byName('service', 'shop_db')!)
+  const notesOf = async (id: string): Promise<readonly string[]> => {
+    const node = c.store.get('node', id)!
+    await remove(c, id)
+    return closedPortNotes(c.store, node)
+  }
+  t.same(why(), ['it opens its port 5432/tcp only on n2'])
+  t.same(await notesOf('n3'), [])
+  t.match(await notesOf('n2'), [/shop_db keeps its port 5432\/tcp on n2, which is not in .*=every-node shop_db`/])
+  t.match(why(), [/only on n2, which is not in the cluster$/])
+  t.same(openOn(c), [])
 })

@@ -1,6 +1,7 @@
 // A published port is open on every node, unless `up` has taken it over from Compose, or a label names its node. The stack's record has
 // the ports from Compose, and no spec does, so nobody widens one by leaving something out of a deployment.
 
+import { shellText } from '../../lib/text/shell-text.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { addressesOfOpenPort, EVERY_NODE, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
@@ -89,4 +90,10 @@ export function portsText(ports: readonly PortConfig[]): string {
 /** The words of the command that opens a service's ports on every node. */
 export function openingWords(service: string): readonly string[] {
   return ['service', 'update', '--label-add', `${SERVICE.publishOn.label}=${EVERY_NODE}`, service]
+}
+
+/** Says that no node opens these ports, and how to change that. @param state continues "n1, which" */
+export function closedPortsText(service: string, ports: readonly PortConfig[], hosts: string, state: string): string {
+  const command = shellText(['swarmctl', ...openingWords(service)])
+  return `WARNING: ${service} keeps its ${portsText(ports)} on ${hosts}, which ${state}, and no other node answers there. Check their firewalls, and then run \`${command}\`; a host name in place of ${EVERY_NODE} chooses one node`
 }

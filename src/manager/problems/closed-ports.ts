@@ -1,16 +1,19 @@
-// Services that run on other nodes, while their ports are open only on a node that is down, drained or removed.
+// Reports the ports that are open only on one node, above all if that node is down, drained or removed.
 
+import { LEVELS } from '../../api/feature-levels.ts'
+import { objectName } from '../store/lookup.ts'
 import { EVERY_NODE } from '../../api/networks/publish-addresses.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
-import { nodesOfPin, openingWords, portsText } from '../../api/projects/limited-ports.ts'
-import { pinKey } from '../../api/projects/node-pin.ts'
+import { closedPortsText, nodesOfPin, openingWords, portsText } from '../../api/projects/limited-ports.ts'
+import { type NodePin, pinKey } from '../../api/projects/node-pin.ts'
 import { SERVICE } from '../../api/settings/services.ts'
 import type { StoreView } from '../store/types.ts'
 import { limitedPortsOf } from '../tasks/port-nodes.ts'
 import { isDown, isLive, isRunning } from '../tasks/slots.ts'
 import { command, ofService } from './problem.ts'
 
+const MAX_NOTES = 10
 const STATES = {
   removed: 'is not in the cluster',
   down: 'is down',
@@ -30,7 +33,7 @@ export function closedPortProblem(view: StoreView, service: Service): ProblemJso
       const isOwn = (nodeId: string): boolean => nodes.some((node) => node.id === nodeId)
       const lacksTask = ports.some(({ PublishMode }) => PublishMode === 'host') && !running.some(isOwn)
       const state = stateOf(nodes) ?? (lacksTask ? 'idle' : undefined)
-      const host = nodes[0]?.description.Hostname ?? view.cluster()?.pinnedHostnames?.[pinKey(pin)] ?? pin.name
+      const host = hostOf(view, pin)
       return state && !running.every(isOwn) ? ({ ports, host, state } as const) : []
     }),
   )
@@ -50,6 +53,36 @@ export function closedPortProblem(view: StoreView, service: Service): ProblemJso
     Since: '',
   })
   return { ...problem, Key: `port/${Name}` }
+}
+
+/** What `node rm` says about the ports that only this node had. @param view the store just after the removal */
+export function closedPortNotes(view: StoreView, removed: Node): readonly string[] {
+  const nodes = view.list('node')
+  const isClosed = (pins: readonly NodePin[]): boolean =>
+    pins.some((pin) => nodesOfPin(pin, [removed]).length > 0) && pins.every((pin) => nodesOfPin(pin, nodes).length === 0)
+  const notes = view.list('service').flatMap(({ spec, endpoint }) =>
+    limitedPortsOf(view, spec, endpoint?.ports ?? [])
+      .filter(({ pins }) => isClosed(pins))
+      .map(({ ports }) => closedPortsText(spec.Name ?? '', ports, objectName(removed), STATES.removed)),
+  )
+  const more = notes.length > MAX_NOTES ? ['More ports are closed: see `swarmctl status`.'] : []
+  return [...notes.slice(0, MAX_NOTES), ...more]
+}
+
+/** What `why` says about the ports that are not open on every node. */
+export function limitedPortLines(view: StoreView, { spec, endpoint }: Service): readonly string[] {
+  return limitedPortsOf(view, spec, endpoint?.ports ?? []).map(({ ports, pins }) => {
+    const nodes = pins.flatMap((pin) => nodesOfPin(pin, view.list('node')))
+    const state = stateOf(nodes)
+    const hosts = pins.map((pin) => hostOf(view, pin)).join(' and ')
+    const leaks = nodes.some(({ olderLevel = Infinity }) => olderLevel < LEVELS.limitedPorts)
+    return `it opens its ${portsText(ports)} only on ${hosts}${state ? `, which ${STATES[state]}` : ''}${leaks ? '; other nodes of 0.9.0 may answer too' : ''}`
+  })
+}
+
+function hostOf(view: StoreView, pin: NodePin): string {
+  const [node] = nodesOfPin(pin, view.list('node'))
+  return node?.description.Hostname ?? view.cluster()?.pinnedHostnames?.[pinKey(pin)] ?? pin.name
 }
 
 /** undefined if one of the nodes is in service */

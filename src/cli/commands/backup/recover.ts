@@ -1,5 +1,6 @@
 // `swarmctl backup recover` brings a whole cluster back from its repository, on a machine that is in no cluster.
 
+import { warnOfRestoredPorts } from '../restored-ports.ts'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/backups/recover-json.ts'
@@ -49,6 +50,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   context.stdout.write(context.pasteable(report(recovered)))
   if (!recovered.Rehearsal) context.stdout.write(context.pasteable(`${OLD_MACHINES}\n\n`))
   await noteRestoredEncryption(context, client)
+  await warnOfRestoredPorts(context, client, recovered.NodeID)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
   await printUnlockKey(context, client)

@@ -1,5 +1,9 @@
 // `swarmctl compose ps` lists the newest task of each replica.
 
+import type { ComposePorts } from '../../../api/rbac/moved-in.ts'
+import { readMovedIn } from '../../docker/moved-in.ts'
+import { hostnames } from '../up/one-node.ts'
+import { openNodes } from '../up/taken-ports.ts'
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
@@ -33,9 +37,11 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
     ? deployedServices(context, flags, names)
     : deployedServices(context, flags, names, 'project'))
   const client = await context.client()
-  const [tasks, nodes] = await Promise.all([
+  const hasPorts = services.some(({ service }) => service.Endpoint?.Ports?.length)
+  const [tasks, nodes, movedIn] = await Promise.all([
     client.json<readonly TaskJson[]>('GET', '/tasks', { filters: plannedFilters(stack) }),
     client.json<readonly NodeJson[]>('GET', '/nodes'),
+    hasPorts ? readMovedIn(client, stack) : undefined,
   ])
   const replicas = services
     .flatMap(({ key, service }) =>
@@ -50,7 +56,7 @@ export async function ps(context: Context, flags: Flags, names: readonly string[
           ID: flags.on('no-trunc') || flags.on('quiet') ? ContainerID : ContainerID.slice(0, SHORT_ID),
           Name: `${service.Spec.Name}.${task.Slot || Node}`,
           Image: service.Spec.Labels?.[STACK_IMAGE_LABEL] ?? '',
-          ...{ Project: stack, Service: key, Node, Ports: portsText(service) },
+          ...{ Project: stack, Service: key, Node, Ports: portsColumn(service, movedIn?.Ports ?? [], nodes) },
           ...stateOf(task, node, context.clock.wallMs()),
         }
       }),
@@ -147,12 +153,16 @@ function healthBySpec({ Spec, Status }: TaskJson): string {
   return Status.State === 'starting' ? 'starting' : Status.NotReady ? 'unhealthy' : 'healthy'
 }
 
-function portsText({ Spec, Endpoint }: ServiceJson): string {
+export function portsColumn(service: ServiceJson, taken: readonly ComposePorts[], nodes: readonly NodeJson[]): string {
+  const { Spec, Endpoint } = service
+  const limited = openNodes(service, taken, nodes)
   return (Endpoint?.Ports ?? [])
     .flatMap((port) => {
       const { PublishedPort = '*', TargetPort, Protocol = 'tcp' } = port
       const only = addressesOfOpenPort(Spec, port).map((address) => addressAndPort(address, PublishedPort))
-      return (only.length > 0 ? only : [PublishedPort]).map((from) => `${from}->${TargetPort}/${Protocol}`)
+      const own = limited.get(port)
+      const where = own ? ` (${own.length > 0 ? `only on ${hostnames(own).join(' and ')}` : 'on no node'})` : ''
+      return (only.length > 0 ? only : [PublishedPort]).map((from) => `${from}->${TargetPort}/${Protocol}${where}`)
     })
     .join(', ')
 }

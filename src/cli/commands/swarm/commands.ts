@@ -1,5 +1,6 @@
 // The commands of `swarmctl swarm`.
 
+import { warnOfRestoredPorts } from '../restored-ports.ts'
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { cleanUpOf } from '../../../api/settings/cluster-settings.ts'
@@ -186,6 +187,7 @@ ${OLD_MANAGERS}
 `),
   )
   await noteRestoredEncryption(context, client)
+  await warnOfRestoredPorts(context, client, nodeId)
   await warnOfUnresumed(context, flags)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, nodeId, ['worker'])

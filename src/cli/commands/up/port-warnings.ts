@@ -4,7 +4,7 @@ import { addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
 import type { ComposePorts } from '../../../api/rbac/moved-in.ts'
 import type { NodeJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import { someOf } from '../../../lib/text/some-of.ts'
-import { openNodes } from './taken-ports.ts'
+import { closedPortWarnings, openNodes } from './taken-ports.ts'
 
 const NAMED_MAX = 5
 
@@ -29,5 +29,8 @@ export function portWarnings(
       ? `${Spec.Name}: ${Problem.Message}. The cluster takes that port as soon as it is free, even during a restart of the program that uses it: publish another port, or remove that program`
       : [],
   )
-  return [...(open.length > 0 ? [bypass] : []), ...taken]
+  const closed = services.flatMap((service) =>
+    closedPortWarnings(service, fromCompose, nodes, ({ Status }) => (Status?.State === 'down' ? 'is down' : undefined)),
+  )
+  return [...(open.length > 0 ? [bypass] : []), ...taken, ...closed]
 }

@@ -2,7 +2,7 @@
 
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { labelOfPort } from '../../../api/networks/publish-addresses.ts'
-import { isIn, limitedPorts, nodesOfPin, openingWords, portsText } from '../../../api/projects/limited-ports.ts'
+import { closedPortsText, isIn, limitedPorts, nodesOfPin, openingWords, portsText } from '../../../api/projects/limited-ports.ts'
 import type { NodePin } from '../../../api/projects/node-pin.ts'
 import type { ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson, ServiceJson } from '../../../api/responses/docker-json.ts'
@@ -103,6 +103,25 @@ export function openNodes(
       return ports.map((port) => [port, [...own, ...leakingNodes([port], own, nodes)]] as const)
     }),
   )
+}
+
+/**
+ * A warning for the ports whose nodes are all removed or absent.
+ * @param absence what keeps a node from answering, such as "is down"; undefined if nothing does
+ */
+export function closedPortWarnings(
+  { Spec, Endpoint }: Pick<ServiceJson, 'Spec' | 'Endpoint'>,
+  taken: readonly ComposePorts[],
+  nodes: readonly NodeJson[],
+  absence: (node: NodeJson) => string | undefined,
+): readonly string[] {
+  return limitedPorts(Spec, Endpoint?.Ports ?? [], taken).flatMap(({ ports, pins }) => {
+    const own = pins.flatMap((pin) => pinned(pin, nodes))
+    if (!own.every(absence)) return []
+    const host = hostnames(own)[0] ?? pins[0]!.name
+    const state = (own[0] && absence(own[0])) ?? 'is not in the cluster'
+    return printable(closedPortsText(Spec.Name ?? '', ports, host, state))
+  })
 }
 
 /** The host name of the node on which a task must run for its host-mode ports to be open. */

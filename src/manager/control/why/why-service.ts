@@ -1,6 +1,7 @@
 // `swarmctl why` for a service: how many of its tasks run, why the others do not, the state of its update, and the last
 // events.
 
+import { limitedPortLines } from '../../problems/closed-ports.ts'
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
@@ -113,6 +114,7 @@ export function whyService(
     ...whyTraffic(view, tasks).slice(0, MAX_LINES),
     ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
+    ...few(limitedPortLines(view, service), (line) => line),
     ...volumes(view, service, nowMs),
     ...few(lateWriteLines(view, service), (line) => line),
     ...forcedStops(view, tasks),

@@ -1,6 +1,7 @@
 // The requests that take a node out of the cluster: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
+import { closedPortNotes } from '../../../../manager/problems/closed-ports.ts'
 import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import {
   type BlockerJson,
@@ -148,7 +149,8 @@ async function remove(server: Server, call: Call): Promise<void> {
     const node = findOptional(state.view, 'node', call.id)
     await removeNode(controlOf(server, state, call), call.id, force)
     if (call.request.headers[NOTES_HEADER] !== '1') return sendEmpty(call, 200)
-    const answer: NodeRemovalJson = { Notes: node ? removalNotes(state.view, node.id, server.clock.wallMs()) : [] }
+    const answer: NodeRemovalJson = {
+ Notes: node ? [...removalNotes(state.view, node.id, server.clock.wallMs()), ...closedPortNotes(state.view, node)] : [] }
     sendJson(call, 200, answer)
   })
 }
