@@ -599,6 +599,10 @@ t.test(
     const cluster = clusterOf('prod', [{ ...node(1, 'manager'), Status: { State: 'ready', Addr: PUBLIC[0]! } }])
     const again = [{ ...hosts[0]!, membership: { kind: 'manager', nodeId: 'id1' } } as const, hosts[1]!]
     t.match(plan(again, { cluster }), { encryption: { need: 'automatic' }, warnings: [/not encrypted/] })
+    t.match(plan(again, { cluster: { ...cluster!, level: 17 } }), {
+      encryption: { need: 'none' },
+      warnings: [/encryption=on" encrypts it/],
+    })
     const installs = (changes: Partial<Situation>): readonly string[] =>
       plan(again, { cluster, ...changes }).steps.flatMap(({ kind, host }) =>
         kind === 'wireguard' ? host.hostname : [],

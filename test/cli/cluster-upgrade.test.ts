@@ -85,12 +85,24 @@ t.test('the folders that backups gain have their sizes, and a missing list is na
     { ...folder, Name: '/srv/labelled', ByDefault: false },
   ]
   const get = async (path: string) => (path.includes('backups') ? folders : 'page not found') as never
-  t.match(await comingDefaults({ featureLevel: async () => 17, get }), [
+  t.match(await comingDefaults({ featureLevel: async () => 17, get }, { swarm: { Spec: {} } as never, nodes: [] }), [
     'Could not list the services that will wait for a folder: page not found',
     'backups include these folders',
     '  n2//srv/wiki of wiki: 2KiB',
     '--label-add io.swarmctl.backup.binds=false SERVICE',
   ])
+})
+
+t.test('--finish announces the encryption of a cluster on public addresses that has no label', async (t) => {
+  const said = async (Addr: string, Labels = {}, level = 17): Promise<string> => {
+    const nodes = ['10.0.0.1', Addr].map((one) => node('0.10.0', 'ready', { Status: { Addr: one } }))
+    const managers = { featureLevel: async () => level, get: async () => [] as never }
+    return (await comingDefaults(managers, { swarm: { Spec: { Labels } } as never, nodes })).join('\n')
+  }
+  t.match(await said('203.0.113.2'), /begins to encrypt.*\n.*--label-add io\.swarmctl\.encryption=off/)
+  t.equal(await said('10.0.0.2'), '')
+  t.equal(await said('203.0.113.2', { 'io.swarmctl.encryption': 'off' }), '')
+  t.equal(await said('203.0.113.2', {}, 18), '')
 })
 
 t.test('the only node of an older cluster is sent to its package', async (t) => {

@@ -190,6 +190,18 @@ t.test('a joining node that cannot encrypt gets no tasks, until it can or encryp
   }
 })
 
+t.test('in a cluster that still sends in clear, such a node waits only if no member blocks too', async (t) => {
+  const c = await newCluster()
+  await goPublic(c)
+  const waits = await join(c)
+  await report(c, 'n3', 'handshakes', UNABLE)
+  await c.clock.advance(60_000)
+  t.ok(waits())
+  await report(c, 'n1', 'handshakes', UNABLE)
+  t.notOk(waits())
+  t.notMatch(listed(c).join('\n'), 'gets no tasks')
+})
+
 t.test(
   'a restored cluster follows a node that has encrypted since the backup, unless the user has decided',
   async (t) => {

@@ -1,6 +1,7 @@
 // Tells whether the traffic between nodes is encrypted, after a command that may have changed that.
 
-import { type EncryptionJson, isPublicAddress, type NodeEncryptionJson } from '../../api/networks/cluster-encryption.ts'
+import { LEVELS } from '../../api/feature-levels.ts'
+import { type EncryptionJson, isPublicAddress, type NodeEncryptionJson, sendsEncrypted } from '../../api/networks/cluster-encryption.ts'
 import type { NetworkCheckJson } from '../../api/networks/network-check.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { poll } from '../../lib/async/poll.ts'
@@ -9,7 +10,7 @@ import type { ApiClient } from '../docker/client.ts'
 import { ignoreCliError } from '../line/cli-error.ts'
 import { PROGRAM } from '../line/program.ts'
 
-const ENCRYPT_COMMAND = `${PROGRAM} swarm update --label-add ${CLUSTER.encryption.label}=on`
+export const ENCRYPT_COMMAND = `${PROGRAM} swarm update --label-add ${CLUSTER.encryption.label}=on`
 /** WireGuard repeats a lost handshake after 5 s. */
 const WAIT = { everyMs: 250, withinMs: 15_000 } as const
 const JOIN_WAIT = { everyMs: 100, withinMs: 10_000 } as const
@@ -46,22 +47,31 @@ export async function awaitEncryption({ clock, stdout, stderr }: Context, client
     warn('the network has problems now.', check.Problems, `Open the port, or encrypt again: ${ENCRYPT_COMMAND}`)
 }
 
-/** After a join: tells a node that cannot encrypt that it gets no tasks. Its cluster needs a moment to decide that it encrypts. */
-export async function warnOfUnableJoiner(
+/** After a join. The cluster needs a moment to decide that it encrypts, which matters only to a node that cannot. */
+export async function noteJoinedEncryption(
   { clock, stderr }: Context,
   client: ApiClient,
   address: string,
 ): Promise<void> {
+  let own: NodeEncryptionJson | undefined
   await poll(clock, JOIN_WAIT, async () => {
-    const own = await client.json<NodeEncryptionJson>('GET', '/swarmd/encryption/node').catch(ignoreCliError)
+    own = await client.json<NodeEncryptionJson>('GET', '/swarmd/encryption/node').catch(ignoreCliError)
     if (!own || own.Problem === '') return true
-    if (!own.Problem || !own.Stage) return false
-    if (own.Stage === 'off') return !isPublicAddress(address)
-    stderr.write(
-      `WARNING: this node gets no tasks, because the cluster encrypts the traffic between its nodes, and this node cannot: ${own.Problem}.\nInstall wireguard-tools here, or wireguard-go if the kernel has no WireGuard.\n`,
-    )
-    return true
+    return Boolean(own.Problem && own.Stage) && (own.Stage !== 'off' || !isPublicAddress(address))
   })
+  if (own) stderr.write(joinedText(own, address))
+}
+
+/** A worker knows neither the cluster's label nor the state of the other nodes, so the text names those conditions. */
+export function joinedText({ Stage = 'off', Problem }: NodeEncryptionJson, address: string): string {
+  if (Problem && Stage !== 'off') {
+    const fate = sendsEncrypted(Stage)
+      ? 'this node gets no tasks, because the cluster encrypts the traffic between its nodes, and this node cannot'
+      : 'the cluster wants to encrypt the traffic between its nodes, but still sends in clear. This node gets tasks only if another node holds that up too, because it cannot encrypt'
+    return `WARNING: ${fate}: ${Problem}.\nInstall wireguard-tools here, or wireguard-go if the kernel has no WireGuard.\n`
+  }
+  if (!isPublicAddress(address)) return ''
+  return `The address ${address} is public. From feature level ${LEVELS.automaticEncryption}, a cluster whose traffic uses such an address turns encryption on, and keeps it after that node has left. Its label ${CLUSTER.encryption.label}=off prevents or ends that.\n`
 }
 
 export async function noteRestoredEncryption(context: Context, client: ApiClient): Promise<void> {

@@ -50,13 +50,19 @@ export function joinerFault(view: StoreView, node: Node): string | undefined {
  * start, as they would on any other node.
  */
 function endOfJoin(view: StoreView, cluster: Cluster, node: Node, nowMs: number): number {
-  if (joinerFault(view, node)) return Infinity
+  const isBlocked = (nodes: readonly Node[]): boolean => !sendsEncrypted(cluster.encryption) && nodes.some(blocks)
+  // If a member keeps the cluster in clear anyway, the wait would protect nothing.
+  const members = view.list('node').filter(({ awaitsEncryptionSince }) => !awaitsEncryptionSince)
+  if (joinerFault(view, node)) return isBlocked(members) ? nowMs : Infinity
   const after = (time = ''): number => endOfWait(parseTime(time), ENCRYPTION_STEP_MS, nowMs)
   const latestMs = after(node.awaitsEncryptionSince)
   if (sendsEncrypted(cluster.encryption)) return sendsEncrypted(node.dataPath?.encryption?.stage) ? nowMs : latestMs
   // Only the node's first report shows whether it can encrypt.
   if (!node.dataPath?.port) return latestMs
-  const blocks = (one: Node): boolean => one.status.state === 'down' || lacksTrial(one) || !!lackOfWireguard(one)
-  if (view.list('node').some(blocks)) return nowMs
+  if (isBlocked(view.list('node'))) return nowMs
   return cluster.encryption ? Math.min(latestMs, after(cluster.meta.updatedAt)) : latestMs
+}
+
+function blocks(node: Node): boolean {
+  return node.status.state === 'down' || lacksTrial(node) || !!lackOfWireguard(node)
 }

@@ -23,7 +23,7 @@ import {
 import { PROGRAM } from '../../line/program.ts'
 import { hiddenLine } from '../../prompts.ts'
 import { openBackup } from '../backup-file.ts'
-import { awaitEncryption, noteRestoredEncryption, warnOfUnableJoiner } from '../encryption-notes.ts'
+import { awaitEncryption, noteRestoredEncryption, noteJoinedEncryption } from '../encryption-notes.ts'
 import { OLD_MANAGERS } from '../old-managers.ts'
 import { openFlags } from '../open-flags.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
@@ -245,7 +245,7 @@ async function join(context: Context, flags: Flags, operands: readonly string[])
   await client.text('POST', '/swarm/join', { body })
   const info = await client.json<InfoJson>('GET', '/info')
   context.stdout.write(`This node joined a swarm as a ${info.Swarm?.ControlAvailable ? 'manager' : 'worker'}.\n`)
-  await warnOfUnableJoiner(context, client, info.Swarm?.NodeAddr ?? '')
+  await noteJoinedEncryption(context, client, info.Swarm?.NodeAddr ?? '')
 }
 
 async function joinToken(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {

@@ -1,5 +1,8 @@
-// Tells what `cluster upgrade --finish` changes for folders, while the user can still set labels or roll back.
+// Tells what `cluster upgrade --finish` changes for folders and encryption, while the user can still set labels or roll back.
 
+import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
+import { CLUSTER } from '../../../../api/settings/cluster.ts'
+import type { ClusterState } from './cluster-state.ts'
 import type { FolderJson } from '../../../../api/backups/json.ts'
 import { LEVELS, OLDEST_LEVEL } from '../../../../api/feature-levels.ts'
 import { BACKUPS } from '../../../../api/settings/backups.ts'
@@ -14,6 +17,7 @@ import type { ManagerAccess } from './manager-access.ts'
 /** Empty if nothing changes. A list that the managers do not give is named as missing, so that it does not pass for an empty one. */
 export async function comingDefaults(
   managers: Pick<ManagerAccess, 'featureLevel' | 'get'>,
+  state: Pick<ClusterState, 'swarm' | 'nodes'>,
 ): Promise<readonly string[]> {
   const level = await managers.featureLevel()
   if (typeof level === 'number' && (level < OLDEST_LEVEL || level >= LEVELS.folderData)) return []
@@ -26,6 +30,7 @@ export async function comingDefaults(
     ...(typeof stored === 'string'
       ? [`Could not list the folders that backups will gain: ${stored}`]
       : gainedLines(stored.filter(({ ByDefault }) => ByDefault))),
+    ...encryptionLines(state),
   ].map(printable)
 }
 
@@ -51,6 +56,15 @@ function gainedLines(folders: readonly FolderJson[]): readonly string[] {
     'With the new features, backups include these folders:',
     ...folderLines(folders),
     `To leave out those of a service, ${labelAdvice(`${BACKUPS.binds.label}=false`)}`,
+  ]
+}
+
+function encryptionLines({ swarm, nodes }: Pick<ClusterState, 'swarm' | 'nodes'>): readonly string[] {
+  const { label } = CLUSTER.encryption
+  if (swarm.Spec.Labels?.[label] || !talkInPublic(nodes.flatMap(({ Status }) => Status?.Addr || []))) return []
+  return [
+    `With the new features, the cluster begins to encrypt if its nodes talk over their public addresses. That needs WireGuard and ${WIREGUARD_PORTS_TEXT} on every node, and lowers the overlays' MTU by 80.`,
+    `To stay in clear, run "${PROGRAM} swarm update --label-add ${label}=off".`,
   ]
 }
 

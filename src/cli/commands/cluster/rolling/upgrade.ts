@@ -109,7 +109,7 @@ async function upgrade(context: Context, flags: Flags, fleet: Fleet, existingPin
     fleet.say(`Upgraded ${countText(nodes.length, 'node')}.`)
   }
   if (existingPinId !== undefined || (isNeeded && !flags.on('dry-run'))) {
-    for (const line of await comingDefaults(fleet.managers)) fleet.say(line)
+    for (const line of await comingDefaults(fleet.managers, fleet.state)) fleet.say(line)
     fleet.say(`New features stay off until "${FINISH_COMMAND}". Until then, --rollback loses nothing.`)
   }
   fleet.requireAllNodes()
@@ -207,7 +207,7 @@ async function finish(fleet: Fleet, flags: Flags): Promise<void> {
       `${why}: run "${ROLLOUT_COMMANDS.upgrade}" or "${ROLLOUT_COMMANDS.rollback}" first, or add --force`,
     )
   }
-  for (const line of await comingDefaults(fleet.managers)) fleet.say(line)
+  for (const line of await comingDefaults(fleet.managers, state)) fleet.say(line)
   if (flags.on('dry-run')) return fleet.say('Would unpin the feature level. --rollback would then be refused.')
   const failure = await fleet.managers.relabel(state, {
     [PIN_LABEL]: undefined,

@@ -1,5 +1,6 @@
 // Logs in to the listed hosts and reads their state and the cluster's. It changes nothing.
 
+import { featureLevel } from '../../../docker/feature-level.ts'
 import { lookup } from 'node:dns/promises'
 import type { InfoJson, NodeJson } from '../../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../../api/settings/cluster.ts'
@@ -93,12 +94,14 @@ export async function findCluster(
 
 export async function readCluster(clock: Clock, client: ApiClient): Promise<ClusterFacts> {
   const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
+  const level = await featureLevel(client)
   const askedMs = clock.wallMs()
   const { Swarm, SystemTime } = await client.json<InfoJson & { readonly SystemTime: string }>('GET', '/info')
   const timeMs = parseTime(SystemTime)
   return {
     name: Swarm?.Cluster?.Spec.Labels?.[CLUSTER_NAME_LABEL],
     encryption: Swarm?.Cluster?.Spec.Labels?.[CLUSTER.encryption.label],
+    level,
     nodes,
     dataPort: Swarm?.Cluster?.DataPathPort || undefined,
     pool: { DefaultAddrPool: Swarm?.Cluster?.DefaultAddrPool, SubnetSize: Swarm?.Cluster?.SubnetSize },

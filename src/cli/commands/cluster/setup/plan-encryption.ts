@@ -1,5 +1,7 @@
 // Decides whether `cluster create` and `cluster add` encrypt the traffic between nodes. Pure.
 
+import { LEVELS } from '../../../../api/feature-levels.ts'
+import { ENCRYPT_COMMAND } from '../../encryption-notes.ts'
 import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { closedWays, type Placed, type Reach, WIREGUARD_PORT } from './reach.ts'
@@ -8,7 +10,7 @@ export interface EncryptionFacts {
   /** the value of --encrypt; undefined without the flag */
   readonly asked: boolean | undefined
   /** undefined for a new cluster; `setting` is the value of its label */
-  readonly cluster: { readonly setting: string | undefined } | undefined
+  readonly cluster: { readonly setting: string | undefined; readonly level: number } | undefined
   /** the addresses of all nodes at the end */
   readonly addresses: readonly string[]
   readonly placed: readonly Placed[]
@@ -38,6 +40,10 @@ export function planEncryption({ asked, cluster, addresses, placed, reach }: Enc
   }
   const unchanged = { setting: undefined, need: present === 'on' ? 'required' : 'none', warnings: [] } as const
   if (present !== undefined || !talkInPublic(addresses)) return unchanged
+  if (cluster && cluster.level < LEVELS.automaticEncryption) {
+    const hint = `the nodes talk over public addresses, and the traffic between containers is not encrypted. "${ENCRYPT_COMMAND}" encrypts it`
+    return { ...unchanged, warnings: [hint] }
+  }
   if (cluster) {
     const hint = `the nodes talk over public addresses, and the traffic between containers is not encrypted yet. The cluster encrypts it as soon as it can, and "${PROGRAM} status" names what it waits for`
     return { setting: undefined, need: 'automatic', warnings: [hint] }

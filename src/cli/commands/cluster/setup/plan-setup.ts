@@ -32,6 +32,8 @@ export interface ClusterFacts {
   readonly name: string | undefined
   /** the value of its setting for encryption */
   readonly encryption?: string | undefined
+  /** its feature level */
+  readonly level: number
   readonly nodes: readonly NodeJson[]
   readonly dataPort: number | undefined
   readonly pool?: AddressPool
@@ -94,7 +96,7 @@ export function planSetup(situation: Situation): SetupPlan {
   const choice = addressesOf(situation, fresh, members, managers)
   const encryption = planEncryption({
     asked: encrypt,
-    cluster: cluster && { setting: cluster.encryption },
+    cluster: cluster && { setting: cluster.encryption, level: cluster.level },
     addresses: [...memberAddresses(cluster), ...choice.addresses.values()],
     placed: fresh.flatMap((host) => placed(host, choice.addresses.get(host.login))),
     reach,
