@@ -121,6 +121,14 @@ t.test('a folder of a removed node counts while another node has the guard', asy
   t.match(departed({ ...had('other'), Folders }), [{ Kind: 'in volume', Name: './pgdata' }])
 })
 
+t.test('no other node is named as the home of data whose node was removed', async (t) => {
+  const Guards = [...had('other').Guards!, ...had('shop_rows', ['removed']).Guards!]
+  const data = departed({ Guards }, volume('n2', 'shop_rows', CLAIMED))
+  t.strictSame(data, [{ Kind: 'moved', Name: 'shop_rows', Node: 'n2', From: 'shop_rows' }])
+  t.match(departedText('shop', [], data), /from a removed node to n2\n.*# for NODE.*volume move shop_rows NODE\n/s)
+  t.strictSame(departed({ Guards }, volume('n1', 'shop_rows', CLAIMED)), [], 'on a node with the guard')
+})
+
 t.test('nothing of the stack shop_x counts for shop', async (t) => {
   const spec = { Name: 'shop_x_app.written.1', Labels: { [STACK_LABEL]: 'shop_x' } }
   t.strictSame(departed(had(PATH), volume('n2', spec.Name, { spec })), [])

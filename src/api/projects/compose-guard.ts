@@ -33,7 +33,10 @@ export interface LiftedGuardJson {
   readonly Departed: readonly DepartedData[]
 }
 
-/** Data that is no longer where Compose had it. `Home` selects Compose's node in a command, and `From` the data's record. */
+/**
+ * Data that is no longer where Compose had it. `From` selects the data's record in a command, and `Home` Compose's node, unless that node
+ * was removed.
+ */
 export type DepartedData =
   /** a volume or folder that is on the other node `Node`, or on its way there */
   | {
@@ -41,12 +44,12 @@ export type DepartedData =
       readonly Name: string
       readonly Node: string
       readonly From: string
-      readonly Home: string
-      readonly IsHomeActive: boolean
+      readonly Home?: string
+      readonly IsHomeActive?: boolean
     }
   /** Compose's anonymous volume `Name`, of which the cluster has used a copy */
-  | { readonly Kind: 'copied'; readonly Name: string; readonly From: string; readonly Home: string }
+  | { readonly Kind: 'copied'; readonly Name: string; readonly From: string; readonly Home?: string }
   /** the project's path `Name`, whose data is in a volume */
-  | { readonly Kind: 'in volume'; readonly Name: string; readonly Home: string; readonly IsHomeActive: boolean }
+  | { readonly Kind: 'in volume'; readonly Name: string; readonly Home?: string; readonly IsHomeActive?: boolean }
   /** mounted files that the service `Name` has changed, which the project's folder lacks. `Paths` are in the container; empty if the node cannot tell. */
   | { readonly Kind: 'written'; readonly Name: string; readonly Paths: readonly string[] }

@@ -11,6 +11,8 @@ import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { stackServices } from '../stack/stack-objects.ts'
 
+const ANY_NODE = 'NODE'
+
 /**
  * Runs `remove`, and lifts the guard if that has left no service, also if it has failed at another object.
  * @param isForced lifts it although data has left its place
@@ -77,11 +79,13 @@ export function departedText(
   const paths = departed.flatMap((one) => (one.Kind === 'in volume' ? one.Name : []))
   const writers = departed.flatMap((one) => (one.Kind === 'written' ? one.Name : []))
   const needsUp = paths.length + writers.length > 0
-  const drained = departed.flatMap((one) => ('IsHomeActive' in one && !one.IsHomeActive ? one.Home : []))
+  const drained = departed.flatMap((one) => ('IsHomeActive' in one && !one.IsHomeActive ? (one.Home ?? []) : []))
   const run = (...words: readonly string[]): string => shellText([PROGRAM, ...words])
+  const lacksHome = departed.some((one) => (one.Kind === 'moved' || one.Kind === 'copied') && !one.Home)
   const steps = [
+    ...(lacksHome ? [`# for ${ANY_NODE}, choose the node with the guard on which Compose is to run`] : []),
     ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),
-    ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home) : [])),
+    ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home ?? ANY_NODE) : [])),
     ...paths.map((name) => `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`),
     ...(needsUp ? [run('up')] : []),
     ...writers.map(
@@ -95,7 +99,7 @@ export function departedText(
       const file = `${one.From}.tar`
       return [
         run('volume', 'backup', '-o', file, one.From),
-        run('volume', 'restore', '-i', file, `${one.Home}/${one.Name}`),
+        run('volume', 'restore', '-i', file, `${one.Home ?? ANY_NODE}/${one.Name}`),
       ]
     }),
     ...(isCopied || writers.length > 0 ? [run('down', '--lift-guard')] : []),
@@ -113,9 +117,9 @@ export function departedText(
 function placeText(data: DepartedData): string {
   switch (data.Kind) {
     case 'moved':
-      return `${data.Name} has moved from ${data.Home} to ${data.Node}`
+      return `${data.Name} has moved from ${data.Home ?? 'a removed node'} to ${data.Node}`
     case 'copied':
-      return `an anonymous volume on ${data.Home} was copied to ${data.From}, which has changed since`
+      return `an anonymous volume on ${data.Home ?? 'a removed node'} was copied to ${data.From}, which has changed since`
     case 'written':
       return `${data.Name} has changed ${someOf(data.Paths, 20) || 'mounted files'}, and the project's folder lacks those changes`
     case 'in volume':

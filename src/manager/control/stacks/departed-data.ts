@@ -19,6 +19,8 @@ import { isKept } from '../../volumes/records/volume-users.ts'
 interface Place {
   readonly nodeId: string
   readonly name: string
+  /** Compose's node was removed, and `nodeId` may or may not be the same machine. */
+  readonly isGuess?: true
 }
 
 export interface Departure {
@@ -39,16 +41,16 @@ export function departedData(
   const volumes = view.list('volume').filter((volume) => !isKept(volume))
   const ofStack = volumes.filter((volume) => isOfStack(stack, volume))
   const departure = (place: Place): Departure | undefined => {
-    const { nodeId, name } = place
+    const { name } = place
     if (isAnonymousName(name)) {
       const copy = ofStack.find(({ source }) => source?.Path === name)
-      const Home = nodeReference(view, nodeId)
-      return copy && { copy, data: { Kind: 'copied', Name: name, From: lastingReference(view, copy), Home } }
+      const { IsHomeActive: _active, ...home } = homeOf(view, place)
+      return copy && { copy, data: { Kind: 'copied', Name: name, From: lastingReference(view, copy), ...home } }
     }
     // The cluster knows the place of every folder since it has this record. Before, each went into a volume.
     const folder = Folders.find(({ Path }) => Path === name)
     const inVolume = folder ? folder.IsInVolume && folder.Name : isFolder(name) && filledPath(stack, name, ofStack)
-    if (inVolume) return { data: { Kind: 'in volume', Name: inVolume, ...homeOf(view, nodeId) } }
+    if (inVolume) return { data: { Kind: 'in volume', Name: inVolume, ...homeOf(view, place) } }
     const namesakes = volumes.filter(({ spec }) => (isFolder(spec.Name) ? pathOfFolder(spec.Name) : spec.Name) === name)
     const moved = movedRecord(stack, place, namesakes, places)
     return moved && { data: movedData(view, place, moved) }
@@ -70,7 +72,7 @@ function placesOf(view: StoreView, { Guards = [], Folders = [] }: MovedIn): read
   const present = all.filter(({ nodeId }) => view.get('node', nodeId))
   const guarded = Guards.filter(({ NodeID }) => view.get('node', NodeID))
   const removed = all.filter(({ name }) => !present.some((one) => one.name === name))
-  return [...present, ...removed.flatMap(({ name }) => guarded.map(({ NodeID }) => ({ nodeId: NodeID, name })))]
+  return [...present, ...removed.flatMap(({ name }) => guarded.map(({ NodeID }) => ({ nodeId: NodeID, name, isGuess: true }) as const))]
 }
 
 function isOfStack(stack: string, { spec, slots }: Volume): boolean {
@@ -123,17 +125,19 @@ function movedRecord(
   return others.find(isClaimed) ?? (here || isFolder(name) ? undefined : others[0])
 }
 
-function movedData(view: StoreView, { nodeId, name }: Place, volume: Volume): DepartedData {
+function movedData(view: StoreView, place: Place, volume: Volume): DepartedData {
+  const { nodeId, name } = place
   return {
     Kind: 'moved',
     Name: name,
     Node: nodeName(view, volume.nodeId === nodeId ? (volume.move?.toNodeId ?? '') : volume.nodeId),
     From: lastingReference(view, volume),
-    ...homeOf(view, nodeId),
+    ...homeOf(view, place),
   }
 }
 
-function homeOf(view: StoreView, nodeId: string): { readonly Home: string; readonly IsHomeActive: boolean } {
+function homeOf(view: StoreView, { nodeId, isGuess }: Place): { readonly Home?: string; readonly IsHomeActive?: boolean } {
+  if (isGuess) return {}
   const { Availability = 'active' } = view.get('node', nodeId)?.spec ?? {}
   return { Home: nodeReference(view, nodeId), IsHomeActive: Availability === 'active' }
 }
