@@ -50,7 +50,7 @@ export async function project(test: Pick<typeof t, 'teardown'>, files: Files) {
       )
       const { paths, warnings } = loadProject({ name: 'myshop', files, settings }, deployed)
       return {
-        table: mountsText('myshop', paths, { fills: [], states: new Map(), volumes: [], contents: [] }),
+        table: mountsText('myshop', paths, { fills: [], states: new Map(), volumes: [], contents: [], nodes: [] }),
         warnings,
       }
     },

@@ -98,7 +98,9 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const showsMounts = flags.on('dry-run') || fills.length > 0 || hasNewMounts(change)
   return {
     text:
-      (showsMounts ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents }) : '') +
+      (showsMounts
+        ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents, nodes: site.nodes })
+        : '') +
       carry.text +
       frozenText(change) +
       stayingText(paths) +

@@ -1,6 +1,7 @@
 // Shows what each mounted path of a project counts as, why, and where its data is.
 
 import { resolve } from 'node:path/posix'
+import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -8,8 +9,10 @@ import { someOf } from '../../../lib/text/some-of.ts'
 import { scopedName } from '../../compose/names.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
+import { isOldNode } from './byte-name-nodes.ts'
 import type { DataChange } from './data-switches.ts'
 import type { FolderState } from './folder-state.ts'
+import { hostnames } from './one-node.ts'
 import { hasContents, type MountedPath, type PathUse } from './project-paths.ts'
 import { subpathOf } from './project-volumes.ts'
 import { folderRecord } from './staying-folders.ts'
@@ -22,6 +25,7 @@ export interface MountedData {
   readonly states: ReadonlyMap<string, FolderState>
   readonly volumes: readonly VolumeJson[]
   readonly contents: readonly PathContentsJson[]
+  readonly nodes: readonly NodeJson[]
 }
 
 const NAMED_NODES = 3
@@ -67,7 +71,7 @@ export function stayingText(paths: readonly MountedPath[]): string {
   return `These paths stay in their folders, so their services stay on that node: ${names.join(', ')}\nTo turn one into a volume, which drains move and which can have copies, set x-swarmctl.mounts.PATH to data.\n\n`
 }
 
-function effect(stack: string, path: MountedPath, { fills, states, volumes, contents }: MountedData): string {
+function effect(stack: string, path: MountedPath, { fills, states, volumes, contents, nodes }: MountedData): string {
   const { kind, found, uses, volume } = path
   if (kind === 'node')
     return `the path on the node of each task${placesText(contents.filter(({ Path }) => Path === path.path))}`
@@ -84,7 +88,7 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
   if (!volume) {
     if (found === 'nothing') return 'an empty folder'
     const isWritable = uses.some(({ mount }) => !mount.read_only)
-    if (path.writes === 'kept') return 'copied to each task; what a running replica changes is kept'
+    if (path.writes === 'kept') return `copied to each task; ${keptText(nodes)}`
     return `copied to each task${isWritable ? '; changes there are lost with the task' : ''}`
   }
   const name = scopedName(stack, volume.name)
@@ -96,6 +100,13 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
   if (fill)
     return `volume ${name} on ${fill.node}, filled from here (${sizeText(states.get(path.path)?.sizeBytes ?? -1)})`
   return `volume ${name}${placesText(volumes.filter(({ Name }) => Name === name))}`
+}
+
+function keptText(nodes: readonly NodeJson[]): string {
+  const old = printable(someOf(hostnames(nodes.filter(isOldNode)), NAMED_NODES))
+  return old
+    ? `changes there are lost with a task on ${old} (swarmd 0.9.0), and kept on other nodes`
+    : 'what a running replica changes is kept'
 }
 
 function placesText(places: readonly { readonly Node: string; readonly SizeBytes: number }[]): string {
