@@ -76,7 +76,7 @@ function plan(hosts: readonly HostFacts[], changes: Partial<Situation> = {}): Re
 }
 
 function clusterOf(name: string | undefined, nodes: readonly NodeJson[]): Situation['cluster'] {
-  return { name, nodes, dataPort: undefined, clockAheadMs: { least: 0, most: 0 } }
+  return { name, level: 18, nodes, dataPort: undefined, clockAheadMs: { least: 0, most: 0 } }
 }
 
 t.test('each obstacle is a finding, and all come at once', async (t) => {

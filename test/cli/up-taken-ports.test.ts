@@ -1,10 +1,10 @@
 // Which ports `up` takes over from Compose, and what its plan says about them.
 
-import { portsColumn } from '../../src/cli/commands/compose/ps.ts'
 import t from 'tap'
 import type { ComposePorts } from '../../src/api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson, ServiceJson } from '../../src/api/responses/docker-json.ts'
 import type { PortConfig, ServiceSpec } from '../../src/api/spec.ts'
+import { portsColumn } from '../../src/cli/commands/compose/ps.ts'
 import { portWarnings } from '../../src/cli/commands/up/port-warnings.ts'
 import { hostPortNode, type PortFacts, takenPorts, takenPortsText } from '../../src/cli/commands/up/taken-ports.ts'
 

@@ -1,6 +1,5 @@
 // On which nodes a port from Compose is open, beside a leader's real loops.
 
-import { closedPortNotes, limitedPortLines } from '../../src/manager/problems/closed-ports.ts'
 import t, { type Test } from 'tap'
 import { dataPlaneKey, type OverlayService } from '../../src/api/networks/data-plane.ts'
 import { withPortsOn } from '../../src/api/networks/ports-on-node.ts'
@@ -12,6 +11,7 @@ import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { DataPlaneIndex } from '../../src/manager/dispatcher/data-plane-index.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { renamedNode } from '../../src/manager/dispatcher/renamed-node.ts'
+import { closedPortNotes, limitedPortLines } from '../../src/manager/problems/closed-ports.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { scopeOf } from '../../src/manager/rbac/rules/violation.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'

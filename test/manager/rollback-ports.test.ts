@@ -18,7 +18,11 @@ function web(image: string, on?: string, over: ServiceSpec = {}): ServiceSpec {
 const stateOf = (shop: ReleasedStack) => [shop.images.web, shop.service('web').spec.Labels?.[LABEL]]
 
 t.test('`stack rollback` keeps the label, and skips a release that differs only by it', async (t) => {
-  for (const [before, now] of [[undefined, 'n1'], [undefined, 'every-node'], ['every-node', undefined]]) {
+  for (const [before, now] of [
+    [undefined, 'n1'],
+    [undefined, 'every-node'],
+    ['every-node', undefined],
+  ]) {
     const shop = await ReleasedStack.start(t)
     for (const spec of [web('ok:v1', before), web('ok:v2', before), web('ok:v2', now)]) await shop.deploy([spec])
     t.match(await shop.rollBack(), { state: 'live', restores: 1 })

@@ -4,17 +4,13 @@
 
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Labels, PortConfig, ServiceSpec } from '../spec.ts'
+import { PUBLISH_ON_LABEL } from './publish-on.ts'
 
 /**
  * Beginning of the label's name, which continues with the published port and its protocol:
  * `io.swarmctl.publish.8080/tcp`. A port whose number the cluster chooses is named by its target: `io.swarmctl.publish.target-80/tcp`.
  */
 export const PUBLISH_LABEL_PREFIX = 'io.swarmctl.publish.'
-
-/** The label that names the node of all ports of a service (api/projects/limited-ports.ts). */
-export const PUBLISH_ON_LABEL = 'io.swarmctl.publish-on'
-/** The value of that label that names no node. */
-export const EVERY_NODE = 'every-node'
 
 export const TARGET_LABEL_PREFIX = `${PUBLISH_LABEL_PREFIX}target-`
 

@@ -1,10 +1,11 @@
 // A published port is open on every node, unless `up` has taken it over from Compose, or a label names its node. The stack's record has
 // the ports from Compose, and no spec does, so nobody widens one by leaving something out of a deployment.
 
-import { shellText } from '../../lib/text/shell-text.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import { addressesOfOpenPort, EVERY_NODE, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
+import { addressesOfOpenPort, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
+import { EVERY_NODE } from '../networks/publish-on.ts'
 import type { ComposePorts } from '../rbac/moved-in.ts'
 import { SERVICE } from '../settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../spec.ts'

@@ -1,8 +1,8 @@
 // What `up` ties to a node by its host name. A spec keeps the name of that day, because a changed spec would run jobs again, and stored
 // releases cannot change. So the nodes remember which pins mean them (manager/dispatcher/renamed-node.ts).
 
-import { EVERY_NODE } from '../networks/publish-addresses.ts'
 import { createHash } from 'node:crypto'
+import { EVERY_NODE } from '../networks/publish-on.ts'
 import type { Node } from '../objects.ts'
 import { formerNodeName } from '../services/service-labels.ts'
 import { SERVICE } from '../settings/services.ts'

@@ -1,6 +1,5 @@
 // Classifies an update: it only scales, restarts or rolls back a service, or it deploys something new.
 
-import { rollbackSpec } from './rollback-spec.ts'
 import { decodeLogin } from '../images/registry-login.ts'
 import type { Service } from '../objects.ts'
 import type { ServiceSpec } from '../spec.ts'
@@ -8,6 +7,7 @@ import { diffSpecs } from '../specs/spec-diff.ts'
 import { isSameSpec, specsEqual } from '../specs/spec-equality.ts'
 import { serviceSpecWithDefaults } from '../validation/defaults.ts'
 import { registryOfImage, repositoryOfImage } from '../validation/image-reference.ts'
+import { rollbackSpec } from './rollback-spec.ts'
 
 /** The parts of a service that an update can change. If `registryAuth` is absent, the stored registry login stays. */
 export type Deployed = Pick<Service, 'spec'> & Partial<Pick<Service, 'registryAuth'>>
@@ -29,7 +29,8 @@ export function updateOf(current: Service, { spec, registryAuth }: Deployed): Up
   if (!isKnownLogin) return { kind: 'deploy', fields: ['the registry login'] }
   const [before, after] = [comparable(current.spec), comparable(spec)]
   if (isSameSpec(before, after)) return { kind: 'scale or restart', fields: [] }
-  if (current.previousSpec && isSameSpec(rollbackSpec(current.previousSpec, current.spec), spec)) return { kind: 'roll back', fields: [] }
+  if (current.previousSpec && isSameSpec(rollbackSpec(current.previousSpec, current.spec), spec))
+    return { kind: 'roll back', fields: [] }
   return { kind: 'deploy', fields: diffSpecs(before, after).map(({ Path }) => Path) }
 }
 

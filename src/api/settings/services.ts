@@ -17,11 +17,10 @@ import { exposedKeys } from '../networks/exposed-keys.ts'
 import {
   MAX_ADDRESSES,
   PUBLISH_LABEL_PREFIX,
-  EVERY_NODE,
-  PUBLISH_ON_LABEL,
   publishProblem,
   TARGET_LABEL_PREFIX,
 } from '../networks/publish-addresses.ts'
+import { EVERY_NODE, PUBLISH_ON_LABEL } from '../networks/publish-on.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../networks/static-addresses.ts'
 import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
@@ -41,7 +40,6 @@ import { type Format, rowMaker, type Setting } from './setting.ts'
 const MAX_DRAIN_MS = 3_600_000
 /** every port of TCP and UDP */
 const MAX_EXPOSED = 2 * 65_535
-
 
 interface LocalPort {
   readonly published: number

@@ -1,7 +1,12 @@
 // Tells whether the traffic between nodes is encrypted, after a command that may have changed that.
 
 import { LEVELS } from '../../api/feature-levels.ts'
-import { type EncryptionJson, isPublicAddress, type NodeEncryptionJson, sendsEncrypted } from '../../api/networks/cluster-encryption.ts'
+import {
+  type EncryptionJson,
+  isPublicAddress,
+  type NodeEncryptionJson,
+  sendsEncrypted,
+} from '../../api/networks/cluster-encryption.ts'
 import type { NetworkCheckJson } from '../../api/networks/network-check.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { poll } from '../../lib/async/poll.ts'

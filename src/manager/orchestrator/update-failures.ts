@@ -2,11 +2,11 @@
 // period counts at once. Failures after that period count only from the second one on, because a single one may have nothing to do with the
 // new version.
 
-import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence/exit-meaning.ts'
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import { progressDeadlineMs } from '../../api/services/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'

@@ -1,13 +1,13 @@
 // Reports the ports that are open only on one node, above all if that node is down, drained or removed.
 
 import { LEVELS } from '../../api/feature-levels.ts'
-import { objectName } from '../store/lookup.ts'
-import { EVERY_NODE } from '../../api/networks/publish-addresses.ts'
+import { EVERY_NODE } from '../../api/networks/publish-on.ts'
 import type { Node, Service } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import { closedPortsText, nodesOfPin, openingWords, portsText } from '../../api/projects/limited-ports.ts'
 import { type NodePin, pinKey } from '../../api/projects/node-pin.ts'
 import { SERVICE } from '../../api/settings/services.ts'
+import { objectName } from '../store/lookup.ts'
 import type { StoreView } from '../store/types.ts'
 import { limitedPortsOf } from '../tasks/port-nodes.ts'
 import { isDown, isLive, isRunning } from '../tasks/slots.ts'
@@ -59,7 +59,8 @@ export function closedPortProblem(view: StoreView, service: Service): ProblemJso
 export function closedPortNotes(view: StoreView, removed: Node): readonly string[] {
   const nodes = view.list('node')
   const isClosed = (pins: readonly NodePin[]): boolean =>
-    pins.some((pin) => nodesOfPin(pin, [removed]).length > 0) && pins.every((pin) => nodesOfPin(pin, nodes).length === 0)
+    pins.some((pin) => nodesOfPin(pin, [removed]).length > 0) &&
+    pins.every((pin) => nodesOfPin(pin, nodes).length === 0)
   const notes = view.list('service').flatMap(({ spec, endpoint }) =>
     limitedPortsOf(view, spec, endpoint?.ports ?? [])
       .filter(({ pins }) => isClosed(pins))

@@ -1,11 +1,11 @@
 // Reads the history of a stack, and compares its services with it.
 
-import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import { isRunService } from '../../api/projects/run-service.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
 import { differenceOf } from '../../api/revisions/difference.ts'
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
 import { isScoped } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,10 +1,10 @@
 // What an action will change, kept up to date while its dialog is open.
 
-import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import type { ServiceJson } from '../../api/responses/docker-json.ts'
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'

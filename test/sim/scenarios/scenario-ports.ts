@@ -1,6 +1,7 @@
 // A port that Compose had on one node is open in no other node's kernel, whatever happens to the service or to that node.
 
-import { EVERY_NODE, SERVICE } from '../../../src/api/settings/services.ts'
+import { EVERY_NODE } from '../../../src/api/networks/publish-on.ts'
+import { SERVICE } from '../../../src/api/settings/services.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { noteMovedIn } from '../../../src/manager/control/stacks/moved-in.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'

@@ -1,6 +1,5 @@
 // `swarmctl backup recover` brings a whole cluster back from its repository, on a machine that is in no cluster.
 
-import { warnOfRestoredPorts } from '../restored-ports.ts'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { RecoveredJson, RecoverLine, RecoverRequest } from '../../../api/backups/recover-json.ts'
@@ -15,6 +14,7 @@ import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { noteRestoredEncryption } from '../encryption-notes.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
+import { warnOfRestoredPorts } from '../restored-ports.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
 import { parseMoment } from './parse-moment.ts'

@@ -1,6 +1,5 @@
 // The commands of `swarmctl swarm`.
 
-import { warnOfRestoredPorts } from '../restored-ports.ts'
 import type { InfoJson, NodeJson, SwarmJson } from '../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../api/settings/cluster.ts'
 import { cleanUpOf } from '../../../api/settings/cluster-settings.ts'
@@ -23,10 +22,11 @@ import {
 import { PROGRAM } from '../../line/program.ts'
 import { hiddenLine } from '../../prompts.ts'
 import { openBackup } from '../backup-file.ts'
-import { awaitEncryption, noteRestoredEncryption, noteJoinedEncryption } from '../encryption-notes.ts'
+import { awaitEncryption, noteJoinedEncryption, noteRestoredEncryption } from '../encryption-notes.ts'
 import { OLD_MANAGERS } from '../old-managers.ts'
 import { openFlags } from '../open-flags.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
+import { warnOfRestoredPorts } from '../restored-ports.ts'
 import { retire } from '../retirement-wait.ts'
 import { warnAboutLabels } from '../shared.ts'
 import { backupCommand, snapshotsCommand } from './backup.ts'

@@ -2,7 +2,14 @@
 
 import { LEVELS } from '../../../api/feature-levels.ts'
 import { labelOfPort } from '../../../api/networks/publish-addresses.ts'
-import { closedPortsText, isIn, limitedPorts, nodesOfPin, openingWords, portsText } from '../../../api/projects/limited-ports.ts'
+import {
+  closedPortsText,
+  isIn,
+  limitedPorts,
+  nodesOfPin,
+  openingWords,
+  portsText,
+} from '../../../api/projects/limited-ports.ts'
 import type { NodePin } from '../../../api/projects/node-pin.ts'
 import type { ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson, ServiceJson } from '../../../api/responses/docker-json.ts'

@@ -1,9 +1,9 @@
 // Creates, updates, rolls back, removes and lists services.
 
-import { keptPortsWarning, rollbackSpec } from '../../../api/revisions/rollback-spec.ts'
 import { hasCredentials } from '../../../api/images/registry-login.ts'
 import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights } from '../../../api/rbac/rights.ts'
+import { keptPortsWarning, rollbackSpec } from '../../../api/revisions/rollback-spec.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { invalidArgument, managerRefusal, refusal } from '../../../api/validation/refusal.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
@@ -138,7 +138,9 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       ...oldValuesOf(view, next.spec),
       ...loginWarnings(rights, request.registryAuth, current, next),
       ...lastOldTasksWarning(wholeView(view), current, next),
-      ...(rollback ? keptPortsWarning(current.previousSpec ?? {}, next.spec) : [...skippedStepsWarning(spec, current), ...leftVolumeWarnings(view, spec, current.spec)]),
+      ...(rollback
+        ? keptPortsWarning(current.previousSpec ?? {}, next.spec)
+        : [...skippedStepsWarning(spec, current), ...leftVolumeWarnings(view, spec, current.spec)]),
     ]
     return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })

@@ -72,7 +72,10 @@ function placesOf(view: StoreView, { Guards = [], Folders = [] }: MovedIn): read
   const present = all.filter(({ nodeId }) => view.get('node', nodeId))
   const guarded = Guards.filter(({ NodeID }) => view.get('node', NodeID))
   const removed = all.filter(({ name }) => !present.some((one) => one.name === name))
-  return [...present, ...removed.flatMap(({ name }) => guarded.map(({ NodeID }) => ({ nodeId: NodeID, name, isGuess: true }) as const))]
+  return [
+    ...present,
+    ...removed.flatMap(({ name }) => guarded.map(({ NodeID }) => ({ nodeId: NodeID, name, isGuess: true }) as const)),
+  ]
 }
 
 function isOfStack(stack: string, { spec, slots }: Volume): boolean {
@@ -136,7 +139,10 @@ function movedData(view: StoreView, place: Place, volume: Volume): DepartedData 
   }
 }
 
-function homeOf(view: StoreView, { nodeId, isGuess }: Place): { readonly Home?: string; readonly IsHomeActive?: boolean } {
+function homeOf(
+  view: StoreView,
+  { nodeId, isGuess }: Place,
+): { readonly Home?: string; readonly IsHomeActive?: boolean } {
   if (isGuess) return {}
   const { Availability = 'active' } = view.get('node', nodeId)?.spec ?? {}
   return { Home: nodeReference(view, nodeId), IsHomeActive: Availability === 'active' }

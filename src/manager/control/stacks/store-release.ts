@@ -1,6 +1,5 @@
 // The requests that store a release: deploy and rollback. They check everything first, and leave the rest to the release controller.
 
-import { keptPortsWarning } from '../../../api/revisions/rollback-spec.ts'
 import { isDeepStrictEqual } from 'node:util'
 import { userName } from '../../../api/cluster/audit.ts'
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
@@ -13,6 +12,7 @@ import type { Caller } from '../../../api/rbac/caller.ts'
 import { ADMIN } from '../../../api/rbac/rights.ts'
 import type { DeployRequest, ReleaseAnswer, ReleaseOptions, RollbackRequest } from '../../../api/releases/json.ts'
 import type { CleanedObject } from '../../../api/releases/records.ts'
+import { keptPortsWarning } from '../../../api/revisions/rollback-spec.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { isSameSpec } from '../../../api/specs/spec-equality.ts'
 import { MAX_FIRST_START_MS } from '../../../api/tasks/first-start.ts'
@@ -165,7 +165,8 @@ export async function rollBackRelease(
     stopped.length > 0
       ? [`these services stay stopped until \`${projectCommand('compose', stack)} start\`: ${stopped.join(', ')}`]
       : []
-  const warnings = [...rollbackWarnings(view, stack, specs), ...ofChanges, ...ofPorts, ...ofStop]
+  const warnings =
+    stored.outcome === 'new' ? [...rollbackWarnings(view, stack, specs), ...ofChanges, ...ofPorts, ...ofStop] : ofPorts
   return { ...stored, warnings: new Map([[specs[0]?.Name ?? '', warnings]]) }
 }
 

@@ -1,7 +1,6 @@
 // `swarmctl why` for a service: how many of its tasks run, why the others do not, the state of its update, and the last
 // events.
 
-import { limitedPortLines } from '../../problems/closed-ports.ts'
 import { failureHint, taskWait } from '../../../api/convergence/slot-condition.ts'
 import type { Service, Task } from '../../../api/objects.ts'
 import { restartsText } from '../../../api/observe/own-restarts.ts'
@@ -36,6 +35,7 @@ import {
 import { placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
 import { noRestartText, restartDelayEndMs, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
+import { limitedPortLines } from '../../problems/closed-ports.ts'
 import { lateWriteLines } from '../../problems/late-write-hints.ts'
 import { refusedHosts } from '../../problems/refused-hosts.ts'
 import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'

@@ -2,7 +2,8 @@
 // it may publish.
 
 import { isNodeLocal } from '../../../api/networks/node-local-network.ts'
-import { addressesOfPort, PUBLISH_ON_LABEL } from '../../../api/networks/publish-addresses.ts'
+import { addressesOfPort } from '../../../api/networks/publish-addresses.ts'
+import { PUBLISH_ON_LABEL } from '../../../api/networks/publish-on.ts'
 import { staticAddresses } from '../../../api/networks/static-addresses.ts'
 import { ownPorts, specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'

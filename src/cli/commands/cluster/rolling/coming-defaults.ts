@@ -1,17 +1,17 @@
 // Tells what `cluster upgrade --finish` changes for folders and encryption, while the user can still set labels or roll back.
 
-import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
-import { CLUSTER } from '../../../../api/settings/cluster.ts'
-import type { ClusterState } from './cluster-state.ts'
 import type { FolderJson } from '../../../../api/backups/json.ts'
 import { LEVELS, OLDEST_LEVEL } from '../../../../api/feature-levels.ts'
+import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
 import { BACKUPS } from '../../../../api/settings/backups.ts'
+import { CLUSTER } from '../../../../api/settings/cluster.ts'
 import { BINDS_LABEL } from '../../../../api/volumes/labels.ts'
 import type { WaitingFolderJson } from '../../../../api/volumes/waiting-folder.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import { PROGRAM } from '../../../line/program.ts'
 import { folderLines } from '../../backup/folder-lines.ts'
+import type { ClusterState } from './cluster-state.ts'
 import type { ManagerAccess } from './manager-access.ts'
 
 /** Empty if nothing changes. A list that the managers do not give is named as missing, so that it does not pass for an empty one. */

@@ -1,6 +1,5 @@
 // Logs in to the listed hosts and reads their state and the cluster's. It changes nothing.
 
-import { featureLevel } from '../../../docker/feature-level.ts'
 import { lookup } from 'node:dns/promises'
 import type { InfoJson, NodeJson } from '../../../../api/responses/docker-json.ts'
 import { CLUSTER } from '../../../../api/settings/cluster.ts'
@@ -9,6 +8,7 @@ import { poll } from '../../../../lib/async/poll.ts'
 import { type Clock, parseTime } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
+import { featureLevel } from '../../../docker/feature-level.ts'
 import { sshSetting } from '../../../docker/ssh-command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type HostFacts, readFacts } from '../hosts/host-facts.ts'

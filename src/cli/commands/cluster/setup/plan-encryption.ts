@@ -1,9 +1,9 @@
 // Decides whether `cluster create` and `cluster add` encrypt the traffic between nodes. Pure.
 
 import { LEVELS } from '../../../../api/feature-levels.ts'
-import { ENCRYPT_COMMAND } from '../../encryption-notes.ts'
 import { talkInPublic, WIREGUARD_PORTS_TEXT } from '../../../../api/networks/cluster-encryption.ts'
 import { PROGRAM } from '../../../line/program.ts'
+import { ENCRYPT_COMMAND } from '../../encryption-notes.ts'
 import { closedWays, type Placed, type Reach, WIREGUARD_PORT } from './reach.ts'
 
 export interface EncryptionFacts {

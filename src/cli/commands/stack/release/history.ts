@@ -168,9 +168,9 @@ export async function rollBackStack(context: Context, flags: Flags, operands: re
       else if (Action !== 'keep')
         context.stdout.write(serviceLine(Service, Action === 'create' ? undefined : ServiceID))
     }
-    for (const [name, texts] of Object.entries(Warnings)) warnOfService(context, name, texts, { warnings: new Map() })
-    for (const line of await migrationNote(releases, release)) context.stderr.write(`${line}\n`)
   }
+  for (const [name, texts] of Object.entries(Warnings)) warnOfService(context, name, texts, { warnings: new Map() })
+  if (Outcome === 'new') for (const line of await migrationNote(releases, release)) context.stderr.write(`${line}\n`)
   await awaitRelease(context, answer, () => true, { ...choice, releases, watch })
 }
 

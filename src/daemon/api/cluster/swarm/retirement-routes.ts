@@ -1,7 +1,6 @@
 // The requests that take a node out of the cluster: the progress of a drain, `swarm leave` and `node rm`. Without `force`, the last two
 // wait for volumes that are being moved, and refuse if data would stay behind.
 
-import { closedPortNotes } from '../../../../manager/problems/closed-ports.ts'
 import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import {
   type BlockerJson,
@@ -14,6 +13,7 @@ import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
 import { drainOf } from '../../../../manager/control/cluster/drain.ts'
 import { dataRefusal, removalRefusal, removeNode } from '../../../../manager/control/cluster/nodes.ts'
+import { closedPortNotes } from '../../../../manager/problems/closed-ports.ts'
 import { find, findOptional } from '../../../../manager/store/lookup.ts'
 import { removalNotes } from '../../../../manager/volumes/advice/removal-notes.ts'
 import { volumeBlockers } from '../../../../manager/volumes/removal/retirement.ts'
@@ -150,7 +150,10 @@ async function remove(server: Server, call: Call): Promise<void> {
     await removeNode(controlOf(server, state, call), call.id, force)
     if (call.request.headers[NOTES_HEADER] !== '1') return sendEmpty(call, 200)
     const answer: NodeRemovalJson = {
- Notes: node ? [...removalNotes(state.view, node.id, server.clock.wallMs()), ...closedPortNotes(state.view, node)] : [] }
+      Notes: node
+        ? [...removalNotes(state.view, node.id, server.clock.wallMs()), ...closedPortNotes(state.view, node)]
+        : [],
+    }
     sendJson(call, 200, answer)
   })
 }
