@@ -11,6 +11,7 @@ import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
 import { DataPlaneIndex } from '../../src/manager/dispatcher/data-plane-index.ts'
 import { deriveRecord } from '../../src/manager/dispatcher/data-plane-records.ts'
 import { renamedNode } from '../../src/manager/dispatcher/renamed-node.ts'
+import { closedPortNotes, limitedPortLines } from '../../src/manager/problems/closed-ports.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { scopeOf } from '../../src/manager/rbac/rules/violation.ts'
 import { scopedView } from '../../src/manager/rbac/scoped-view.ts'
@@ -83,11 +84,20 @@ t.test('only the ports that Compose had stay on its node, also with an address o
     { ...ON_N2, Hostname: 'n3', NodeID: 'n3' },
     { ...ON_N2, First: 80, Last: 80, Service: 'shop_db' },
   ]
-  const c = await moved(t, ports, taken, { 'io.swarmctl.publish.5432/tcp': '127.0.0.1' })
+  const c = await moved(t, ports, taken, { 'io.swarmctl.publish.5432/tcp': '127.0.0.1,10.0.0.0/8' })
   t.same(
     ['5432/tcp', '30000/tcp', '5432/udp', '8080/tcp'].map((port) => openOn(c, port).join()),
     ['n2,n3', 'n2', 'n1,n2,n3', 'n1,n2,n3'],
   )
+})
+
+t.test('a port on loopback alone is open on every node, until it gets another address or the label', async (t) => {
+  const c = await moved(t, [PG], [ON_N2], { 'io.swarmctl.publish.5432/tcp': '127.0.0.1,::1' })
+  t.same(openOn(c), ['n1', 'n2', 'n3'])
+  await label(c, 'n3')
+  t.same(openOn(c), ['n3'])
+  await c.update('shop_db', (spec) => ({ ...spec, Labels: { [STACK_LABEL]: 'shop' } }))
+  t.same(openOn(c), ['n2'])
 })
 
 t.test('the label moves the port or opens it everywhere, and replaces no task', async (t) => {
@@ -170,4 +180,19 @@ t.test('a task on another node runs without its host-mode port, until the label 
   await label(c, 'every-node')
   await c.clock.advance(60_000)
   t.same([assignedPorts(), problems(c)], [1, []])
+})
+
+t.test('`why` names the node of a port, and `node rm` the ports that it closes', async (t) => {
+  const c = await moved(t, [PG])
+  const why = (): readonly string[] => limitedPortLines(c.store, c.store.byName('service', 'shop_db')!)
+  const notesOf = async (id: string): Promise<readonly string[]> => {
+    const node = c.store.get('node', id)!
+    await remove(c, id)
+    return closedPortNotes(c.store, node)
+  }
+  t.same(why(), ['it opens its port 5432/tcp only on n2'])
+  t.same(await notesOf('n3'), [])
+  t.match(await notesOf('n2'), [/shop_db keeps its port 5432\/tcp on n2, which is not in .*=every-node shop_db`/])
+  t.match(why(), [/only on n2, which is not in the cluster$/])
+  t.same(openOn(c), [])
 })

@@ -4,15 +4,13 @@
 
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Labels, PortConfig, ServiceSpec } from '../spec.ts'
+import { PUBLISH_ON_LABEL } from './publish-on.ts'
 
 /**
  * Beginning of the label's name, which continues with the published port and its protocol:
  * `io.swarmctl.publish.8080/tcp`. A port whose number the cluster chooses is named by its target: `io.swarmctl.publish.target-80/tcp`.
  */
 export const PUBLISH_LABEL_PREFIX = 'io.swarmctl.publish.'
-
-/** The label that names the node of all ports of a service (api/projects/limited-ports.ts). */
-export const PUBLISH_ON_LABEL = 'io.swarmctl.publish-on'
 
 export const TARGET_LABEL_PREFIX = `${PUBLISH_LABEL_PREFIX}target-`
 
@@ -96,6 +94,12 @@ export function publishProblem(label: string, value: string): string | undefined
 export function isLoopback6(text: string): boolean {
   const address = parseAddress(text)
   return address?.family === 6 && address.value === 1n
+}
+
+/** An interface does not count, because `lo` may have public addresses too. */
+export function isLoopback(text: string): boolean {
+  const address = parseAddress(text)
+  return (address !== undefined && containsAddress(LOOPBACK, address)) || isLoopback6(text)
 }
 
 /** The error in one address, subnet or interface for a published port; undefined if the text is valid. */

@@ -2,10 +2,12 @@
 // the ports from Compose, and no spec does, so nobody widens one by leaving something out of a deployment.
 
 import { groupBy } from '../../lib/collections/group-by.ts'
+import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
-import { labelOfPort } from '../networks/publish-addresses.ts'
+import { addressesOfOpenPort, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
+import { EVERY_NODE } from '../networks/publish-on.ts'
 import type { ComposePorts } from '../rbac/moved-in.ts'
-import { EVERY_NODE, SERVICE } from '../settings/services.ts'
+import { SERVICE } from '../settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../spec.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
 import { isPinnedTo, type MarkedNode, type NodePin, pinKey, publishPin } from './node-pin.ts'
@@ -45,6 +47,9 @@ export function limitedPorts(
     return range.Service === spec.Name && isChosen && isIn(range, Protocol, TargetPort)
   }
   const limited = ports.flatMap((port) => {
+    // Such a port exposes nothing, and the programs that use it may run on any node.
+    const addresses = addressesOfOpenPort(spec, port)
+    if (addresses.length > 0 && addresses.every(isLoopback)) return []
     const ranges = new Map(taken.filter((range) => had(range, port)).map((range) => [range.NodeID, range]))
     const pins = [...ranges.values()].map((range) => composePin(Labels[STACK_LABEL] ?? '', range))
     return pins.length > 0 ? { port, pins } : []
@@ -86,4 +91,10 @@ export function portsText(ports: readonly PortConfig[]): string {
 /** The words of the command that opens a service's ports on every node. */
 export function openingWords(service: string): readonly string[] {
   return ['service', 'update', '--label-add', `${SERVICE.publishOn.label}=${EVERY_NODE}`, service]
+}
+
+/** Says that no node opens these ports, and how to change that. @param state continues "n1, which" */
+export function closedPortsText(service: string, ports: readonly PortConfig[], hosts: string, state: string): string {
+  const command = shellText(['swarmctl', ...openingWords(service)])
+  return `WARNING: ${service} keeps its ${portsText(ports)} on ${hosts}, which ${state}, and no other node answers there. Check their firewalls, and then run \`${command}\`; a host name in place of ${EVERY_NODE} chooses one node`
 }

@@ -2,9 +2,10 @@
 // releases cannot change. So the nodes remember which pins mean them (manager/dispatcher/renamed-node.ts).
 
 import { createHash } from 'node:crypto'
+import { EVERY_NODE } from '../networks/publish-on.ts'
 import type { Node } from '../objects.ts'
 import { formerNodeName } from '../services/service-labels.ts'
-import { EVERY_NODE, SERVICE } from '../settings/services.ts'
+import { SERVICE } from '../settings/services.ts'
 import type { Labels, ServiceSpec, TaskSpec } from '../spec.ts'
 import { PROJECT_NODE_ID_LABEL, PROJECT_NODE_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'

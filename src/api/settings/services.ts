@@ -17,10 +17,10 @@ import { exposedKeys } from '../networks/exposed-keys.ts'
 import {
   MAX_ADDRESSES,
   PUBLISH_LABEL_PREFIX,
-  PUBLISH_ON_LABEL,
   publishProblem,
   TARGET_LABEL_PREFIX,
 } from '../networks/publish-addresses.ts'
+import { EVERY_NODE, PUBLISH_ON_LABEL } from '../networks/publish-on.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../networks/static-addresses.ts'
 import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
@@ -40,9 +40,6 @@ import { type Format, rowMaker, type Setting } from './setting.ts'
 const MAX_DRAIN_MS = 3_600_000
 /** every port of TCP and UDP */
 const MAX_EXPOSED = 2 * 65_535
-
-/** The value of `io.swarmctl.publish-on` that names no node. */
-export const EVERY_NODE = 'every-node'
 
 interface LocalPort {
   readonly published: number
@@ -134,13 +131,13 @@ export const SERVICE = {
   }),
   writtenFiles: row({
     label: 'io.swarmctl.written-files',
-    help: 'for a writable mount of project files: whether changes end with the task (drop), or which side wins a conflict (send, keep); `up` sets it',
+    help: 'keeps changes to writable mounts of project files, except with drop; send and keep say which side wins a conflict; `up` sets it',
     format: formatOf(
       `a JSON object that gives at most ${MAX_WRITE_CHOICES} paths in the container the value drop, send or keep`,
       [],
       parseWriteChoices,
     ),
-    unset: 'changes are kept',
+    unset: 'changes end with the task, unless some are kept already',
     role: 'deployer',
     level: LEVELS.writtenFiles,
   }),
@@ -272,7 +269,7 @@ export const SERVICE = {
   }),
   publishOn: row({
     label: PUBLISH_ON_LABEL,
-    help: 'the node on which the service’s published ports are open; `up` keeps the label',
+    help: 'the node on which the service’s published ports are open; `up` and rollbacks keep the label',
     format: formatOf(`${EVERY_NODE}, or a host name`, [EVERY_NODE], (text) => /^[\w.-]{1,253}$/.exec(text)?.[0]),
     unset: 'every node, but a port that `up` has taken over stays on the node where Compose had it',
     role: 'deployer',

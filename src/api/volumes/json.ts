@@ -25,6 +25,8 @@ export interface VolumeJson {
     | 'diverged'
   /** the slots that claim the volume, each as `service.slot` */
   readonly Slots: readonly string[]
+  /** Only for a folder that projects have kept from Compose: the stacks that claim it. */
+  readonly Stacks?: readonly string[]
   /** where each service has last mounted the volume, if that is known */
   readonly Targets: Readonly<Record<string, string>>
   /** the image with which each service has last used the volume */
@@ -192,6 +194,8 @@ export interface NodePathJson {
   readonly Path: string
   /** without symbolic links */
   readonly RealPath: string
+  /** the longest start of `Path` that is a symbolic link; absent if there is none */
+  readonly LastLink?: string | undefined
   readonly IsFile: boolean
   /** also if it is missing */
   readonly IsEmpty: boolean

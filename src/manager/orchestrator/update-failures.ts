@@ -6,6 +6,7 @@ import { endsWithExit, exitMeaning, exitsOnPurpose } from '../../api/convergence
 import { isBeforeTurn, serves } from '../../api/convergence/slot-task.ts'
 import type { Service, Task, TaskOrigin, UpdateProgress } from '../../api/objects.ts'
 import { withCause } from '../../api/observe/task-cause.ts'
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import { progressDeadlineMs } from '../../api/services/service-labels.ts'
 import { SERVICE } from '../../api/settings/services.ts'
@@ -154,7 +155,7 @@ export function actOnFailure(plan: ServicePlan, cause: string, updateProgress: U
   const obstacle = target && obstacleToRollback(plan, target)
   if (target && !obstacle) {
     const rolledBack: Partial<Service> = {
-      spec: target,
+      spec: rollbackSpec(target, service.spec),
       // `Store.apply` replaces 0 with a new version, so that earlier failures of tasks with the same spec do not count.
       specVersion: 0,
       ...(service.writtenSlots && { failedSpecVersion: service.specVersion }),

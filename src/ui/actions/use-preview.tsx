@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ReleaseJson } from '../../api/releases/json.ts'
 import type { ServiceJson } from '../../api/responses/docker-json.ts'
+import { rollbackSpec } from '../../api/revisions/rollback-spec.ts'
 import { diffSpecs } from '../../api/specs/spec-diff.ts'
 import { useCluster } from '../client/use-cluster.ts'
 import { apiPath, useJson } from '../client/use-json.ts'
@@ -54,7 +55,7 @@ function useServicePreview(id: string | undefined, isRollback: boolean): Preview
   if (!isRollback) return { changes: isChanged && <FieldChanges fields={diffSpecs(shown.Spec, now.Spec)} />, ...change }
   if (now && !now.PreviousSpec) return { obstacle: 'The service has no earlier spec any more.' }
   const show = ({ Spec, PreviousSpec }: ServiceJson): ComponentChildren => {
-    const fields = diffSpecs(Spec, PreviousSpec)
+    const fields = diffSpecs(Spec, PreviousSpec && rollbackSpec(PreviousSpec, Spec))
     return fields.length > 0 ? (
       <FieldChanges fields={fields} />
     ) : (

@@ -14,6 +14,7 @@ import { type Flags, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { noteRestoredEncryption } from '../encryption-notes.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
+import { warnOfRestoredPorts } from '../restored-ports.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
 import { parseMoment } from './parse-moment.ts'
@@ -49,6 +50,7 @@ async function recover(context: Context, flags: Flags, [address = '']: readonly 
   context.stdout.write(context.pasteable(report(recovered)))
   if (!recovered.Rehearsal) context.stdout.write(context.pasteable(`${OLD_MACHINES}\n\n`))
   await noteRestoredEncryption(context, client)
+  await warnOfRestoredPorts(context, client, recovered.NodeID)
   await warnOfRestoredUsers(context, client)
   await printJoinCommands(context, client, recovered.NodeID, ['worker'])
   await printUnlockKey(context, client)

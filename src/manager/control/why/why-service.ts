@@ -35,6 +35,7 @@ import {
 import { placementOf, placementSummary, roomHolders } from '../../diagnosis/why-placement.ts'
 import { noRestartText, restartDelayEndMs, taskObstacles, taskWaits } from '../../diagnosis/why-task.ts'
 import type { ClusterMap } from '../../placement/cluster-map.ts'
+import { limitedPortLines } from '../../problems/closed-ports.ts'
 import { lateWriteLines } from '../../problems/late-write-hints.ts'
 import { refusedHosts } from '../../problems/refused-hosts.ts'
 import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'
@@ -113,6 +114,7 @@ export function whyService(
     ...whyTraffic(view, tasks).slice(0, MAX_LINES),
     ...resting(view, asJob(service), slots),
     ...whyRoutes(view, service, nowMs),
+    ...few(limitedPortLines(view, service), (line) => line),
     ...volumes(view, service, nowMs),
     ...few(lateWriteLines(view, service), (line) => line),
     ...forcedStops(view, tasks),

@@ -8,6 +8,7 @@ import { poll } from '../../../../lib/async/poll.ts'
 import { type Clock, parseTime } from '../../../../lib/time/clock.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
+import { featureLevel } from '../../../docker/feature-level.ts'
 import { sshSetting } from '../../../docker/ssh-command.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { type HostFacts, readFacts } from '../hosts/host-facts.ts'
@@ -93,12 +94,14 @@ export async function findCluster(
 
 export async function readCluster(clock: Clock, client: ApiClient): Promise<ClusterFacts> {
   const nodes = await client.json<readonly NodeJson[]>('GET', '/nodes')
+  const level = await featureLevel(client)
   const askedMs = clock.wallMs()
   const { Swarm, SystemTime } = await client.json<InfoJson & { readonly SystemTime: string }>('GET', '/info')
   const timeMs = parseTime(SystemTime)
   return {
     name: Swarm?.Cluster?.Spec.Labels?.[CLUSTER_NAME_LABEL],
     encryption: Swarm?.Cluster?.Spec.Labels?.[CLUSTER.encryption.label],
+    level,
     nodes,
     dataPort: Swarm?.Cluster?.DataPathPort || undefined,
     pool: { DefaultAddrPool: Swarm?.Cluster?.DefaultAddrPool, SubnetSize: Swarm?.Cluster?.SubnetSize },

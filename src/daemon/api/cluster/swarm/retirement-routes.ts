@@ -13,6 +13,7 @@ import { CodedError, errorCode, errorMessage } from '../../../../lib/errors.ts'
 import { leaveRefusal } from '../../../../manager/control/cluster/cluster.ts'
 import { drainOf } from '../../../../manager/control/cluster/drain.ts'
 import { dataRefusal, removalRefusal, removeNode } from '../../../../manager/control/cluster/nodes.ts'
+import { closedPortNotes } from '../../../../manager/problems/closed-ports.ts'
 import { find, findOptional } from '../../../../manager/store/lookup.ts'
 import { removalNotes } from '../../../../manager/volumes/advice/removal-notes.ts'
 import { volumeBlockers } from '../../../../manager/volumes/removal/retirement.ts'
@@ -148,7 +149,11 @@ async function remove(server: Server, call: Call): Promise<void> {
     const node = findOptional(state.view, 'node', call.id)
     await removeNode(controlOf(server, state, call), call.id, force)
     if (call.request.headers[NOTES_HEADER] !== '1') return sendEmpty(call, 200)
-    const answer: NodeRemovalJson = { Notes: node ? removalNotes(state.view, node.id, server.clock.wallMs()) : [] }
+    const answer: NodeRemovalJson = {
+      Notes: node
+        ? [...removalNotes(state.view, node.id, server.clock.wallMs()), ...closedPortNotes(state.view, node)]
+        : [],
+    }
     sendJson(call, 200, answer)
   })
 }
