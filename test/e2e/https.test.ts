@@ -1,10 +1,11 @@
-// Routes on real hosts with a real Caddy: one label gives HTTPS on every node, each option does what it says, and a
-// second Caddy issues a certificate as an ACME server. test/soak/proxy/https.test.ts has faults, load and a browser.
+// Routes on real hosts with the real proxy: one label gives HTTPS on every node, each option does what it says, and
+// Caddy issues a certificate as an ACME server. test/soak/proxy/https.test.ts has faults, load and a browser.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import t from 'tap'
+import { fromConda } from '../../lab/image-sources.ts'
 import { PROXY_IMAGE } from '../../lab/images.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
@@ -54,7 +55,7 @@ quickTest('the example answers on every node, also on one without a proxy', asyn
   t.has(await web.ask('https://shop.test/admin/../a'), { status: 400 })
   t.has(await web.echo('https://shop.test/administrator'), { url: '/administrator' })
   const { body } = await web.ask(`https://shop.test/${'x'.repeat(600)}`, ['-i', '--compressed'])
-  for (const header of [/^HTTP\/2 200/, /content-encoding: (gzip|zstd)/, /alt-svc: h3/]) t.match(body, header)
+  for (const header of [/^HTTP\/2 200/, /content-encoding: gzip/, /alt-svc: h3/]) t.match(body, header)
 })
 
 quickTest('route ls, route inspect and why show the routes', async (t) => {
@@ -108,7 +109,7 @@ soakTest('passwords and addresses restrict access', async (t) => {
 })
 
 soakTest('a maintenance page stays text', async (t) => {
-  const page = String.raw`<style>p{color:red}</style>{env.PATH} \{env.PATH\} \\{system.hostname} {{http.vars.brace}} ü}`
+  const page = String.raw`<style>p{color:red}</style>{env.PATH} \{env.PATH\} \\{system.hostname} {{http.vars.brace}} %[src] $HOME ü}`
   await web.swarmctl('config', 'create', 'page', web.file('page', page))
   await route('e.test', { maintenance: 'on', 'maintenance-page': 'page' })
   t.equal((await web.until(503, 'https://e.test')).body, page)
@@ -136,12 +137,9 @@ soakTest('HTTP/2 with trailers reaches the back end, under a wildcard certificat
   t.match(body, /HTTP\/2.0\s+grpc-status: 0/)
 })
 
-soakTest('the PROXY protocol works, or the route says that this Caddy lacks it', async (t) => {
+soakTest("the PROXY protocol tells a task the client's address", async (t) => {
   await route('h.test:8082', { 'proxy-protocol': 'v1' })
-  if (/^v?2\.6\./.test(await web.swarmctl('exec', proxies[0]!, 'caddy', 'version'))) {
-    await web.until(503, 'https://h.test')
-    t.match(await web.waitFor('a problem', async () => (await web.route('h.test'))?.Problems[0]), 'needs Caddy 2.7')
-  } else t.match((await web.until(200, 'https://h.test')).body, `PROXY TCP4 ${lab.clientAddress} `)
+  t.match((await web.until(200, 'https://h.test')).body, `PROXY TCP4 ${lab.clientAddress} `)
 })
 
 soakTest(
@@ -229,6 +227,7 @@ soakTest('Traefik labels become routes, also after a restart of swarmd', async (
 
 soakTest('an ACME server validates through any node, and every node serves its certificate', async (t) => {
   await web.swarmctl('stack', 'rm', 'shop')
+  if (!fromConda('caddy')) return t.pass('an ACME server', { skip: 'there is no Caddy' })
   await route('acme.test')
   const host = lab.host('n3')
   const engine = (...args: string[]) => host.docker(args, { to: 'engine' })

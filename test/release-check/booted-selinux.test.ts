@@ -3,13 +3,13 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { startAppendOnlyStore } from '../support/backup-stores.ts'
 import { BootedWorker, until } from './booted-worker.ts'
 
 const THERE = '--constraint node.hostname==booted'
-const PROXY_IMAGE = '127.0.0.1:5000/caddy:lab'
 /** with the password "open" */
 const MD5_USER = 'bob:$apr1$abcdefgh$M6iygawm05mFb0y4lNi270'
 const SERVER = 'trap exit TERM; mkdir /www; echo hello >/www/index.html; httpd -f -p 80 -h /www & wait'
@@ -43,7 +43,6 @@ cluster.test('a confined task reads its secret, and only labelled files of the h
 
 cluster.test('the proxy serves HTTPS, and checks an MD5 password', async (t) => {
   await lab.loadImages('https')
-  await lab.host('n1').docker(['tag', 'caddy:lab', PROXY_IMAGE])
   await cluster.load(PROXY_IMAGE)
   const settings = [`image=${PROXY_IMAGE}`, 'placement=node.hostname==booted', 'traefik-labels=on']
   await cluster.swarmctl('swarm update', ...settings.map((one) => `--label-add=io.swarmctl.http.${one}`))
@@ -62,7 +61,7 @@ cluster.test('the proxy serves HTTPS, and checks an MD5 password', async (t) => 
     must(lab.clientArgv([...curl, '-u', `bob:${password}`, 'https://web.test/']))
   t.equal(await until('the route answers', () => ask('open')), 'hello\n200')
   t.equal(await ask('wrong'), '401')
-  t.match(await machine.shell('ps -C caddy -o label='), CONTAINER)
+  t.match(await machine.shell('ps -C haproxy -o label='), CONTAINER)
   await cluster.swarmctl('service rm web')
 })
 
@@ -103,5 +102,5 @@ cluster.test('a snapshot and an archive from a node without SELinux are restored
 cluster.test('the policy has denied nothing to our programs, the engine or the proxy', async (t) => {
   const journal = await machine.shell('journalctl -b -o cat --no-pager')
   t.match(journal, /denied.*comm="cat".*container_t.*permissive=0/, "the read of the host's file")
-  t.same(journal.match(/.*denied.*(unconfined_execmem_t|comm="(dockerd|caddy)").*permissive=0.*/g), null)
+  t.same(journal.match(/.*denied.*(unconfined_execmem_t|comm="(dockerd|haproxy)").*permissive=0.*/g), null)
 })

@@ -168,7 +168,7 @@ t.test('two commands lead from nothing to a site with HTTPS', async (t) => {
 
 async function loadImages(machines: readonly string[]): Promise<void> {
   const input = readFileSync(await buildImages(undefined, 'https'))
-  const load = ['sh', '-ec', 'docker load -q; docker tag caddy:lab caddy:2.11.3']
+  const load = ['sh', '-ec', 'docker load -q; docker tag haproxy:lab haproxy:3.2']
   await Promise.all(machines.map((machine) => must(lab.machine(machine).execArgv(load), { ...LONG, input })))
 }
 
@@ -211,17 +211,7 @@ t.test('a node is removed with its volume, although the client is killed at each
     '--stop-grace-period',
     '1s',
   ]
-  await swarmctl(
-    'service',
-    'create',
-    '-q',
-    ...service,
-    '--constraint',
-    'node.hostname==n4',
-    'caddy:lab',
-    'sleep',
-    '9999',
-  )
+  await swarmctl('service', 'create', '-q', ...service, '--constraint', 'node.hostname==n4', 'echo:1', 'sleep', '9999')
   await swarmctl('exec', 'db', 'sh', '-c', 'echo kept >/data/file')
   const gone = ['--name=gone', '--no-resolve-image', '--mount=source=old,target=/data']
   await swarmctl(
@@ -231,7 +221,7 @@ t.test('a node is removed with its volume, although the client is killed at each
     ...gone,
     '--stop-grace-period=1s',
     '--constraint=node.hostname==n4',
-    'caddy:lab',
+    'echo:1',
     'sleep',
     '9999',
   )

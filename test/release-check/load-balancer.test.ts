@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { DebianLab } from '../../lab/debian-lab.ts'
+import { CADDY_IMAGE, PROXY_IMAGE } from '../../lab/images.ts'
 import { clientAddress, projectRoot } from '../../lab/layout.ts'
 import { must } from '../../lab/run.ts'
 import { blocksOf } from '../soak/support/guide-reader.ts'
@@ -29,7 +30,7 @@ const published = `http://${balancer.address}:8080`
 const urls = [`https://${balancer.address}`, published]
 const inLab = (text: string): string => text.replaceAll(SHOWN_SUBNET, shop.subnet)
 
-await shop.create(`--package ${folder}/*.deb`)
+await shop.create(`--package ${folder}/*.deb`, CADDY_IMAGE)
 // Neither the released package nor the balancer has the example.
 for (const name of readdirSync(join(projectRoot, EXAMPLE))) {
   const text = inLab(readFileSync(join(projectRoot, EXAMPLE, name), 'utf8'))
@@ -68,6 +69,13 @@ t.test('an upgrade and its rollback lose no request and restart no task', LONG, 
     t.match(await shop.onClient('swarmctl cluster upgrade; swarmctl cluster upgrade --finish'), 'Upgraded 3 nodes')
   })
   t.same(await containers(), before)
+})
+
+t.test("the proxy's change from Caddy to HAProxy loses no request", LONG, async (t) => {
+  await shop.losesNothing(t, urls, async () => {
+    await shop.onClient(`swarmctl swarm update --label-add io.swarmctl.http.image=${PROXY_IMAGE}`)
+    await shop.isWhole()
+  })
 })
 
 t.test('a reboot of all nodes loses no request, also on kept connections', LONG, async (t) => {

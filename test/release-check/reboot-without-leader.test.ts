@@ -44,7 +44,7 @@ const site = new OrderSite({
   swarmctl: (args, options) => n1.exec(['swarmctl', ...args], options),
   client: (argv, options) => lab.client(argv, options),
 })
-await site.deploy(await sh(n1, `${ENGINE} inspect -f {{.Id}} caddy:lab`))
+await site.deploy(await sh(n1, `${ENGINE} inspect -f {{.Id}} haproxy:lab`))
 await site.settled()
 
 t.test('the workers serve after their reboot, and the manager finds nothing to restart', async (t) => {

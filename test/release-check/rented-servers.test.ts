@@ -45,7 +45,7 @@ async function type(line: string): Promise<RunResult> {
   return lab.client(['bash', '--norc', '-c', command], { cwd: folder, timeoutMs: 2 * WAIT_MS })
 }
 
-await onAll(`apt-get install -qq ufw >/dev/null 2>&1; docker tag caddy:lab caddy:2.11.3
+await onAll(`apt-get install -qq ufw >/dev/null 2>&1; docker tag caddy:lab caddy:2.11.3; docker tag haproxy:lab haproxy:3.2
   ufw default deny incoming; ufw limit ssh; ufw --force enable`)
 appendFileSync(lab.sshConfig, '  RemoteCommand tmux attach\n')
 

@@ -3,6 +3,7 @@
 import type { Test } from 'tap'
 import type { DebianLab } from '../../lab/debian-lab.ts'
 import type { DebianMachine } from '../../lab/debian-machine.ts'
+import { PROXY_IMAGE } from '../../lab/images.ts'
 import { must } from '../../lab/run.ts'
 import { type LoadCounts, type LoadOptions, steadyLoad } from '../../lab/steady-load.ts'
 import { waitFor } from '../e2e/support/wait-for.ts'
@@ -12,8 +13,6 @@ export const HOST = 'shop.example.com'
 const WAIT_MS = 180_000
 /** The subnet of the guides and their files. */
 export const SHOWN_SUBNET = '192.168.1.'
-/** Its registry is a closed port, so that no engine asks for Docker Hub. */
-const PROXY_IMAGE = '127.0.0.1:1/caddy:lab'
 /** The site answers late, so that some requests are open at every moment. */
 const PAGE = '/?wait=300'
 /** Ten seconds of the load, which is longer than a check needs to fail. */
@@ -41,13 +40,12 @@ export class ShopCluster {
   }
 
   /** @param flags of `cluster create` */
-  async create(flags = ''): Promise<void> {
+  async create(flags = '', proxyImage = PROXY_IMAGE): Promise<void> {
     // An engine that `cluster create` installs has live-restore.
-    await this.onNodes(`echo '{"live-restore": true}' >/etc/docker/daemon.json; systemctl restart docker
-      docker tag caddy:lab ${PROXY_IMAGE}`)
+    await this.onNodes(`echo '{"live-restore": true}' >/etc/docker/daemon.json; systemctl restart docker`)
     await this.onClient(`
       swarmctl cluster create ${flags} prod root@n1 root@n2 root@n3
-      swarmctl swarm update --label-add io.swarmctl.http.image=${PROXY_IMAGE}
+      swarmctl swarm update --label-add io.swarmctl.http.image=${proxyImage}
       swarmctl service create -q --no-resolve-image --name web --replicas 3 -p 8080:8080 \
         -l io.swarmctl.pull-policy=never -l io.swarmctl.http=${HOST} echo:1`)
     await this.isWhole()

@@ -36,7 +36,8 @@ async function type({ line, output }: Extract<TutorialStep, { kind: 'command' }>
 
 async function loadImage(): Promise<void> {
   await lab.loadImages('https')
-  for (const machine of lab.machines) await must(machine.execArgv(['docker', 'tag', 'caddy:lab', 'caddy:2.11.3']))
+  const tags = 'docker tag caddy:lab caddy:2.11.3; docker tag haproxy:lab haproxy:3.2'
+  for (const machine of lab.machines) await must(machine.execArgv(['sh', '-ec', tags]))
 }
 
 t.test('the commands of the tutorial print what it shows', async (t) => {

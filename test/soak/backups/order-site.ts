@@ -49,7 +49,7 @@ export class OrderSite {
     return stdout
   }
 
-  /** @param proxyImage the id of Caddy's image, for which no engine asks a registry */
+  /** @param proxyImage the id of the proxy's image, for which no engine asks a registry */
   async deploy(proxyImage: string): Promise<void> {
     await this.swarmctl(`swarm update --label-add io.swarmctl.http.image=${proxyImage}`)
     await this.swarmctl('network create -d overlay --opt encrypted back')

@@ -26,7 +26,7 @@ const site = new OrderSite({
   swarmctl: (args, options) => n1.swarmctl(args, options),
   client: (argv, options) => lab.client(argv, options),
 })
-await site.deploy((await cluster.api<{ Id: string }>(n1, 'GET', '/images/caddy:lab/json')).Id)
+await site.deploy((await cluster.api<{ Id: string }>(n1, 'GET', '/images/haproxy:lab/json')).Id)
 await site.settled()
 for (const host of workers) await site.answers(host)
 

@@ -1,15 +1,13 @@
-// Debian's HAProxy in front of a cluster, through a node with a proxy and one without: the addresses that the proxy and the
+// A second HAProxy in front of a cluster, through a node with a proxy and one without: the addresses that the proxy and the
 // tasks see, the access log and the metrics, also while swarmd is stopped.
 
 import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { findServer } from '../../../lab/image-sources.ts'
 import { PROXY_IMAGE } from '../../../lab/images.ts'
 import { Lab } from '../../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../../lab/layout.ts'
-import { must } from '../../../lab/run.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { type Echo, Web } from '../../e2e/support/web.ts'
 
@@ -20,13 +18,8 @@ const CURL = ['curl', '-sS', '-m', '20', '--noproxy', '*']
 
 const name = 'e2efront'
 const dir = defaultLabDir(name)
-const folder = mkdtempSync(join(tmpdir(), 'front-'))
 t.setTimeout(1_800_000)
-t.teardown(async () => {
-  await Lab.down({ name, dir })
-  rmSync(folder, { recursive: true })
-})
-await must([join(projectRoot, 'test/soak/support/lend-packages.sh'), 'unpack', folder, 'haproxy'])
+t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 1, images: 'https' })
 const [n1, n2] = [lab.host('n1'), lab.host('n2')]
 await n2.restartSwarmd({ args: ['--metrics-addr', '127.0.0.1:9323'] })
@@ -55,9 +48,8 @@ const file = web.file(
   'haproxy.cfg',
   `global\n  maxconn 100\ndefaults\n  timeout connect 20s\n  timeout client 20s\n  timeout server 20s\n${config.join('')}`,
 )
-const [command = '', ...args] = lab.clientArgv([join(folder, 'usr/sbin/haproxy'), '-db', '-f', file])
-const libraries = join(folder, 'usr/lib', `${process.arch === 'x64' ? 'x86_64' : 'aarch64'}-linux-gnu`)
-const haproxy = spawn(command, args, { env: { ...process.env, LD_LIBRARY_PATH: libraries }, stdio: 'inherit' })
+const [command = '', ...args] = lab.clientArgv([findServer('haproxy'), '-db', '-f', file])
+const haproxy = spawn(command, args, { stdio: 'inherit' })
 t.teardown(() => haproxy.kill())
 
 async function throughFront(port: number, url: string): Promise<string> {

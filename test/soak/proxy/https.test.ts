@@ -1,5 +1,5 @@
 // HTTPS on four hosts, one of them without a proxy: certificates from an ACME server that fails in each way, a leader
-// that dies in an order, updates and renewals under load, and WebSockets in a browser. CADDY=FILE tries another Caddy.
+// that dies in an order, updates and renewals under load, and WebSockets in a browser.
 
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
@@ -122,8 +122,6 @@ t.test('a page opens a WebSocket through each node', async (t) => {
     pages.push(await browser.open(`https://${host}/`))
     t.equal(await pages.at(-1)!.evaluate(greeting), `hello ${lab.clientAddress}`, host)
   }
-  const version = await web.swarmctl('exec', (await web.tasks('swarmctl_proxy', 3))[0]!, 'caddy', 'version')
-  if (/^v?2\.6\./.test(version)) return
   await route([...hosts, 'more.test'].join())
   await web.echo('https://more.test')
   t.equal(await pages[0]!.evaluate(greeting), `hello ${lab.clientAddress}`, 'it stays open when routes change')
