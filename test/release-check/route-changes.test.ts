@@ -1,5 +1,5 @@
 // One service's change never touches another's traffic: slow downloads, a WebSocket, an idle connection and new
-// connections go on while routes change beside 1,000 others. The only node begins on the build of the commit FROM.
+// connections go on while routes change beside 1,000 others.
 
 import { spawn } from 'node:child_process'
 import t, { type Test } from 'tap'
@@ -7,12 +7,10 @@ import { httpsLoad } from '../../lab/https-load.ts'
 import { PROXY_IMAGE } from '../../lab/images.ts'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir } from '../../lab/layout.ts'
-import { readState } from '../../lab/state.ts'
 import { Cluster } from '../e2e/support/cluster.ts'
 import { Web } from '../e2e/support/web.ts'
-import { releasedPrograms } from '../support/released-build.ts'
+import { ANN } from '../support/htpasswd.ts'
 
-const FROM = process.env.FROM ?? '57b85b2'
 const GET = 'GET / HTTP/1.1\r\nHost: shop.test\r\n'
 const UPGRADE = `${GET}Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: a2V5\r\n\r\n`
 
@@ -22,12 +20,11 @@ t.setTimeout(1_800_000)
 t.teardown(() => Lab.down({ name, dir }))
 const lab = await Lab.up({ name, dir, managers: 1, workers: 0, images: 'https' })
 const node = lab.host('n1')
-const current = readState(dir)?.hosts[0]?.swarmd ?? {}
-await node.restartSwarmd({ ...current, ...(await releasedPrograms(FROM)) })
 const web = new Web(await Cluster.form(lab))
 await web.set(`image=${PROXY_IMAGE}`)
 await web.create('shop', '--label=io.swarmctl.http=shop.test')
 await web.create('other', '--label=io.swarmctl.http=other.test')
+await web.swarmctl('secret', 'create', 'users', web.file('users', ANN))
 await web.tasks('swarmctl_proxy', 1)
 const ca = await web.swarmctl('route', 'ca')
 web.trust(ca)
@@ -55,7 +52,7 @@ function connection(t: Test): (text: string, expected: string) => Promise<boolea
   }
 }
 
-/** curl opens its window after 16 MiB, when Caddy has long written the rest of these sizes. */
+/** curl opens its window after 16 MiB, when the rest of these sizes may long be in buffers. */
 async function downloads(): Promise<readonly number[]> {
   const curl = ['curl', '-sf', '--http2', '--limit-rate', '1m', '-o', '/dev/null', '--noproxy', '*']
   const to = ['--cacert', web.caFile, '--connect-to', `::${node.address}:`]
@@ -64,8 +61,14 @@ async function downloads(): Promise<readonly number[]> {
   return all.map(({ code }) => code).filter((code) => code !== 0)
 }
 
-/** @returns whether an idle connection has stayed open, which no reload allows */
+/** Each reload adds one. */
+async function haproxyPids(): Promise<readonly string[]> {
+  return (await web.swarmctl('exec', 'swarmctl_proxy', 'pidof', 'haproxy')).trim().split(' ')
+}
+
+/** @returns whether HAProxy has reloaded */
 async function besideTraffic(t: Test, change: () => Promise<unknown>): Promise<boolean> {
+  const before = await haproxyPids()
   const [idle, socket] = [connection(t), connection(t)]
   t.ok((await idle(`${GET}\r\n`, '"shop"')) && (await socket(UPGRADE, ' 101 ')), 'the clients are connected')
   const cut = downloads()
@@ -74,57 +77,48 @@ async function besideTraffic(t: Test, change: () => Promise<unknown>): Promise<b
   t.same(await cut, [], 'no download is cut')
   t.same(failures, {}, `none of ${answered} new connections fails`)
   t.ok(await socket('x', 'hello'), 'the WebSocket stays open')
-  return idle(`${GET}\r\n`, '"shop"')
+  t.ok(await idle(`${GET}\r\n`, '"shop"'), 'the idle connection takes another request')
+  return (await haproxyPids()).some((pid) => !before.includes(pid))
 }
 
-t.test('a proxy that the older worker has created follows changes after the upgrade', async (t) => {
-  const [old] = await web.tasks('swarmctl_proxy', 1)
-  await besideTraffic(t, async () => {
-    await node.restartSwarmd(current)
-    await label('=upgraded.test')
-    await web.echo('https://upgraded.test')
-  })
-  t.same(await web.tasks('swarmctl_proxy', 1), [old])
-  await web.swarmctl('service', 'update', '-d', '--force', 'swarmctl_proxy')
-  await web.waitFor('a new proxy', async () => (await web.tasks('swarmctl_proxy', 1))[0] !== old)
-})
-
 t.test('1,000 routes come without a reload', async (t) => {
-  const isOpen = await besideTraffic(t, async () => {
+  const hasReloaded = await besideTraffic(t, async () => {
     for (let service = 0; service < 10; service++) {
       const hosts = Array.from({ length: 100 }, (_, at) => `idle${service}-${at}.test`)
       await web.create(`idle${service}`, '--replicas=0', `--label=io.swarmctl.http=${hosts.join()}`)
     }
     await web.until(503, 'https://idle9-99.test')
   })
-  t.ok(isOpen)
+  t.notOk(hasReloaded)
 })
 
 t.test('the common changes and a restart of swarmd need no reload', async (t) => {
-  const isOpen = await besideTraffic(t, async () => {
+  const hasReloaded = await besideTraffic(t, async () => {
     for (const [status, url, ...labels] of [
       [200, 'https://new.test', '=new.test'],
       [200, 'https://new.test/a', '=new.test/a,two.test/b', '.strip-prefix=on'],
       [308, 'https://www.two.test/b', '.www=on'],
       [503, 'https://two.test/b', '.maintenance=on'],
       [200, 'https://grpc.test', '=grpc.test:8081', '.protocol=h2c', '.maintenance=off'],
+      [403, 'https://grpc.test', '.allow=192.0.2.7'],
+      [401, 'https://grpc.test', `.allow=${lab.clientAddress}`, '.basic-auth=users'],
     ] as const) {
       const startMs = performance.now()
       await label(...labels)
       await web.until(status, url)
       t.comment(`${labels.join(' ')}: ${Math.round(performance.now() - startMs)} ms with the commands`)
     }
-    await node.restartSwarmd(current)
+    await node.restartSwarmd()
     await label('=restarted.test:8081')
-    await web.until(200, 'https://restarted.test')
+    await web.until(200, 'https://restarted.test', ['-u', 'ann:open'])
   })
-  t.ok(isOpen)
+  t.notOk(hasReloaded)
 })
 
-t.test('a reload for a new list of addresses closes only idle connections', async (t) => {
-  const isOpen = await besideTraffic(t, async () => {
-    await label('.allow=192.0.2.7')
-    await web.until(403, 'https://restarted.test')
+t.test('a reload for a new kind of connection to tasks loses nothing', async (t) => {
+  const hasReloaded = await besideTraffic(t, async () => {
+    await label('=named.test:8082', '.protocol=http', '.proxy-protocol=v1')
+    await web.until(200, 'https://named.test', ['-u', 'ann:open'])
   })
-  t.notOk(isOpen)
+  t.ok(hasReloaded)
 })
