@@ -227,8 +227,8 @@ soakTest('Traefik labels become routes, also after a restart of swarmd', async (
 
 soakTest('an ACME server validates through any node, and every node serves its certificate', async (t) => {
   await web.swarmctl('stack', 'rm', 'shop')
-  if (!fromConda('caddy')) return t.pass('an ACME server', { skip: 'there is no Caddy' })
   await route('acme.test')
+  if (!fromConda('caddy')) return void t.pass('an ACME server', { skip: 'there is no Caddy' })
   const host = lab.host('n3')
   const engine = (...args: string[]) => host.docker(args, { to: 'engine' })
   const options = 'admin off\nskip_install_trust\nauto_https disable_redirects\nstorage file_system /data'
