@@ -4,8 +4,7 @@
  *   --only NAME   standing, idle, command, daily, cp, writes (cold: only its first part), secrets,
  *                 deploy (hundred: only its rows for 100 tasks), update, stopping, image,
  *                 requests (single, label: only its row for one replica, or a moved label), failover,
- *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns,
- *                 proxy (routes, sites: one of its two parts), placement or scale;
+ *                 loss, power, boot, overlay, encryption, dump, start, resume, spread, tables, dns, routes, sites, placement or scale;
  *                 may be repeated;
  *                 endurance (ten minutes of full load), stack, project, up, cause, churn, backups, silence (dead: only its last row)
  *                 and systemd (boot with the package) run only if they are named

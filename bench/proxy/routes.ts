@@ -49,7 +49,6 @@ const CADDY = 'ours with Caddy'
 
 export const routes: Measure = {
   name: 'routes',
-  partOf: 'proxy',
   minutes: 5,
   hasOwnLab: true,
   run: (outer) =>

@@ -26,7 +26,6 @@ const SPREAD = {
 
 export const sites: Measure = {
   name: 'sites',
-  partOf: 'proxy',
   minutes: 3,
   hasOwnLab: true,
   run: (outer) =>
