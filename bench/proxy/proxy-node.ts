@@ -55,6 +55,8 @@ const NGINX: ContainerSpec = {
     },
   ],
 }
+/** Without the network, which has too few addresses for 1,000 services. */
+const IDLE = { Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec: NGINX } }
 
 /** @param image the proxy's; default: HAProxy */
 export function onProxyNode<T>(
@@ -114,7 +116,7 @@ export function createRoutes(
         ...(own[0].path && { 'io.swarmctl.http.strip-prefix': 'on' }),
       }),
     }
-    return { ...serviceSpec(name, labels), Mode: { Replicated: { Replicas: running(name) ? 1 : 0 } } }
+    return { ...serviceSpec(name, labels), ...(!running(name) && IDLE) }
   })
   return createServices(node, specs)
 }
