@@ -3,24 +3,26 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect } from 'node:http2'
 import { createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { WebSocket, WebSocketServer } from 'ws'
 import { MAX_RELOADS } from '../../src/worker/haproxy/config.ts'
+import { HAPROXY } from '../../src/worker/haproxy/haproxy.ts'
 import { type Services, WEB_ROOT } from '../support/label-sites.ts'
 import { own } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
-import { realProxy } from '../support/real-proxy.ts'
+import { ask, realProxy } from '../support/real-proxy.ts'
 import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
 
-const { tasks, serve, reloads, children } = await realProxy(t)
+const { tasks, serve, reloads, workers, pid, exited } = await realProxy(t)
 const web = await tasks.start('web')
 new WebSocketServer({ server: web.server }).on('connection', (socket) =>
   socket.on('message', (data) => socket.send(data)),
@@ -42,7 +44,7 @@ async function post(agent: Agent, host = 'a.test'): Promise<number | undefined> 
   return answer.statusCode
 }
 
-async function webSocket(): Promise<() => Promise<string>> {
+async function webSocket(t: Test): Promise<() => Promise<string>> {
   const socket = new WebSocket('ws://127.0.0.1', { headers: { host: 'a.test' } })
   await once(socket, 'open')
   const closed = once(socket, 'close').then(() => 'closed')
@@ -60,7 +62,7 @@ t.test('no POST is lost or doubled, on busy and on idle connections, and a WebSo
   const session = connect('https://127.0.0.1', { ca: WEB_ROOT.certPem, servername: 'a.test' })
   const overHttp2 = () => text(session.request({ ':authority': 'a.test', ':method': 'POST' }).end('order'))
   const leaving = once(session, 'goaway')
-  const echo = await webSocket()
+  const echo = await webSocket(t)
   await Promise.all([post(idle), overHttp2()])
   tasks.received.length = 0
   const answers: unknown[] = []
@@ -121,12 +123,30 @@ soakTest(
   `a WebSocket outlasts ${MAX_RELOADS} reloads and no more, and a process without connections ends`,
   async (t) => {
     await reload()
-    const echo = await webSocket()
+    const echo = await webSocket(t)
     for (let count = 0; count < MAX_RELOADS; count++) await reload()
     t.equal(await echo(), 'here')
     await reload()
     while ((await echo()) !== 'closed') await sleep(10)
-    // the newest worker, and a shell for each program in Perl
-    while (children().length > 3) await sleep(100)
+    while (workers().length > 1) await sleep(100)
   },
 )
+
+quickTest('after its stop signal, the proxy finishes and logs a request, and then ends', async (t) => {
+  const waiting: ServerResponse[] = []
+  await tasks.start('late', (_, response) => void waiting.push(response))
+  await serve({ late: own('http://late.test') })
+  const answer = ask('http://late.test/last')
+  while (waiting.length === 0) await sleep(10)
+  process.kill(pid, 'SIGUSR1')
+  while (await ask('http://none.test').catch(() => false)) await sleep(10)
+  waiting[0]?.end('done')
+  t.has(await answer, { body: 'done' })
+  t.equal(await exited, 0)
+  t.match(readFileSync(`${HAPROXY.logFolder}/access-00000001.log`, 'utf8'), '/last')
+})
+
+soakTest('the proxy ends if its worker crashes, so that its task is replaced', async (t) => {
+  process.kill(workers().at(-1)!, 'SIGKILL')
+  t.not(await exited, 0)
+})

@@ -46,7 +46,7 @@ t.test('what users write stays text, in headers, realms and pages', async (t) =>
       '%[src]',
       '%1',
       '$HOME',
-      '${PATH}',
+      '$'.concat('{PATH}'),
       '#',
       '|',
       ',',

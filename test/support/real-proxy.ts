@@ -51,14 +51,20 @@ export interface RealProxy {
   /** Forgets all that the worker's process knows. */
   readonly restartWorker: () => Promise<void>
   readonly pid: number
-  /** the processes that the first one has started: HAProxy's workers, and the shell of the program for passwords */
-  readonly children: () => readonly number[]
+  /** the pids of HAProxy's workers, the newest last */
+  readonly workers: () => readonly number[]
+  /** the exit code of the container's first process */
+  readonly exited: Promise<unknown>
   readonly report: () => ProxyReport | undefined
 }
 
 const TASK = 'proxy'
 const FOLDERS = { own: '/run/proxy-task', sockets: PROXY_FOLDER, table: TABLE_FOLDER } as const
 const PROGRAMS = '/run/proxy-programs'
+
+function childrenOf(pid: number): readonly number[] {
+  return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number)
+}
 
 /** Runs until the end of `t`. Only one can run at a time. */
 export async function realProxy(t: Test, program: ProxyProgram = HAPROXY): Promise<RealProxy> {
@@ -135,7 +141,8 @@ export async function realProxy(t: Test, program: ProxyProgram = HAPROXY): Promi
   return {
     tasks,
     pid,
-    children: () => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number),
+    workers: () => childrenOf(childrenOf(pid).at(-1)!),
+    exited: once(proxy, 'exit').then(([code]) => code),
     reloads: () => log.split('Reloading HAProxy').length - 1,
     stopWorker: () => worker.end(),
     report: () => worker.keeper.report,

@@ -15,12 +15,20 @@ import { CHANGES_FILE, HaproxyDriver, ROUTES } from './haproxy-driver.ts'
 const LOG_FOLDER = '/var/lib/haproxy'
 const LOG_PIPE = `${PROXY_FOLDER}/access-log`
 
-const START = `rm -f ${LOG_PIPE} && mkfifo ${LOG_PIPE} && exec ${LOG_DESCRIPTOR}<>${LOG_PIPE} || exit
-perl -v >/dev/null || exit
+/**
+ * The shell stays the first process, because HAProxy's master ends only when it has no child left, and as the first one it would have the
+ * two in Perl. The last pause lets the access log reach its file.
+ */
+const START = `rm -f ${LOG_PIPE} && mkfifo ${LOG_PIPE} && exec ${LOG_DESCRIPTOR}<>${LOG_PIPE} && perl -v >/dev/null || exit
 keep() { while :; do perl "$@"; sleep 1; done; }
 keep ${PROGRAM_FOLDER}/access-log.pl ${LOG_PIPE} ${LOG_FOLDER} &
 keep ${PROGRAM_FOLDER}/bcrypt.pl ${PROXY_FOLDER}/${BCRYPT_SOCKET} &
-exec haproxy -W -db -S ${PROXY_FOLDER}/${MASTER_SOCKET} -f ${PROGRAM_FOLDER}/${CONFIG_FILE}`
+haproxy -W -db -S ${PROXY_FOLDER}/${MASTER_SOCKET} -f ${PROGRAM_FOLDER}/${CONFIG_FILE} &
+master=$!
+trap 'kill -USR1 $master' USR1 TERM
+while wait $master; status=$?; kill -0 $master 2>/dev/null; do :; done
+sleep 0.2
+exit $status`
 
 export const HAPROXY: ProxyProgram = {
   logFolder: LOG_FOLDER,

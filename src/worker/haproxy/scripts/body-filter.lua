@@ -15,7 +15,8 @@ end
 
 function Counter:http_payload(txn, message)
   self.left = self.left - #(message:body() or '')
-  if self.left >= 0 then return nil end
+  -- HAProxy would take a result, also nil, as the number of bytes to pass on.
+  if self.left >= 0 then return end
   txn:unset_var('txn.edits')
   txn:done({ status = 413, body = 'Content Too Large\n', headers = { ['content-type'] = { 'text/plain; charset=utf-8' } } })
 end
