@@ -55,10 +55,13 @@ t.test("Traefik's limit reaches the proxies only from level 18, and --finish nam
   t.match(sent(after)[0]?.limits, [{ kind: 'rate', requests: 5 }])
   t.same(problems(after), [])
   const coming = (store: Store): Promise<readonly string[]> =>
-    comingDefaults({
-      featureLevel: async () => 17,
-      get: async (path) => (path === '/swarmd/routes' ? listRoutes(store, 0) : []) as never,
-    })
+    comingDefaults(
+      {
+        featureLevel: async () => 17,
+        get: async (path) => (path === '/swarmd/routes' ? listRoutes(store, 0) : []) as never,
+      },
+      { swarm: { Spec: {} } as never, nodes: [] },
+    )
   t.match(await coming(before), ['begin to act', '  web: http://a.test rate-limit=5/s,burst=1', 'trusted-proxies'])
   t.same(await coming(storeOf(17, { web: { [HTTP]: 'http://a.test' } })), [])
 })

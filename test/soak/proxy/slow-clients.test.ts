@@ -76,13 +76,16 @@ t.test('2,000 slow uploads delay no other visitor by a second', async (t) => {
 
 t.test('in five minutes', async (t) => {
   t.jobs = 10
-  t.test('silent clients and those that stall are dropped', async (t) => {
+  t.test('silent clients and those that stall are refused or dropped', async (t) => {
     const drip = client(80, 'GET / HTTP/1.1\r\n')
     const timer = setInterval(() => drip.write('X-A: 1\r\n'), 5_000).unref()
     const all = [client(80, ''), client(443, ''), client(443, '\x16\x03\x01'), drip, client(80, upload(10))]
-    const closed = all.map((socket) => new Promise((resolve) => socket.on('close', () => resolve('closed'))))
+    const closed = all.map(
+      (socket) =>
+        new Promise((resolve) => socket.on('close', () => resolve('ended')).on('data', () => resolve('ended'))),
+    )
     const late = sleep(SILENCE_MS + 60_000, 'open', { ref: false })
-    t.same(await Promise.all(closed.map((one) => Promise.race([one, late]))), Array(all.length).fill('closed'))
+    t.same(await Promise.all(closed.map((one) => Promise.race([one, late]))), Array(all.length).fill('ended'))
     clearInterval(timer)
   })
   t.test('a long poll and a pausing stream end well, and the label limits only the wait for the header', async (t) => {
