@@ -1,6 +1,7 @@
 // What clients notice of a reload of the real HAProxy.
 // Needs: gtlsclient
 
+import assert from 'node:assert'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -34,7 +35,7 @@ async function reload(services: Services = ROUTES): Promise<void> {
   const before = reloads()
   logs = !logs
   await serve(services, { cluster: { 'io.swarmctl.http.access-log': logs ? 'on' : 'off' } })
-  while (reloads() === before) await sleep(10)
+  assert.equal(reloads(), before + 1)
 }
 
 async function post(agent: Agent, host = 'a.test'): Promise<number | undefined> {

@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
+import { createServer as createHttp2Server } from 'node:http2'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
@@ -11,7 +12,7 @@ import { labelSites } from '../support/label-sites.ts'
 import { own as routed } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, open, realProxy } from '../support/real-proxy.ts'
-import { type Application, echo, type Received, type RecordingTask } from '../support/recording-tasks.ts'
+import { type Application, echo, type Received, type RecordingTask, TASK_PORT } from '../support/recording-tasks.ts'
 import { firstOrRest, quickTest, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
@@ -306,4 +307,13 @@ quickTest('scripts can read the sticky cookie, and the cookies of a task keep th
     (await ask(url)).headers['set-cookie']?.map((line) => line.replace(/^\w+=\w{64}/, ''))
   t.same(await cookies('http://a.test'), [own, '; Path=/'])
   t.same(await cookies('https://b.test'), [own, '; Path=/; Secure; SameSite=None'])
+})
+
+quickTest('a task gets a path that strict servers take, and over h2c its own scheme and authority', async (t) => {
+  const server = createHttp2Server(({ headers }, response) => response.end(`${headers[':scheme']} ${headers[':authority']}`))
+  await once(server.listen(TASK_PORT, tasks.newAddress('h2c')), 'listening')
+  t.teardown(() => void server.close())
+  await serve({ web: routed('a.test'), h2c: routed('b.test', { protocol: 'h2c' }) })
+  t.equal((await seen('https://a.test/a|b^%2F[c]?d|e')).url, '/a%7Cb%5E%2F[c]?d|e')
+  t.has(await ask('https://b.test'), { body: 'http b.test' })
 })

@@ -102,7 +102,7 @@ t.test('each regular expression that labels may have compiles, and matches as in
     ...String.raw`( ) (?: (?P<a> [ [^ ] - a z 0 \d \w \. \b * + ? | ^ $ {2} {40,} , : . =`.split(' '),
   )
   const texts = fc.sample(fc.string({ unit, maxLength: 7 }), { seed, numRuns: quickOrFull(300, 8_000) })
-  const accepted = [...new Set([String.raw`[\w-.]`, '[.a.]', '[:a:]', ...texts])].filter((text) =>
+  const accepted = [...new Set([String.raw`[\w-.]`, '[.a.]', '[:a:]', 'a+z|0', '(a*)?z0', ...texts])].filter((text) =>
     orElse(
       () => regexOf(text),
       () => false,
@@ -132,6 +132,17 @@ t.test('an expression that takes too many steps lets no request past its guard',
   await load([siteOf('a.test', [guarded, routeOf({})])])
   t.has(await ask('http://a.test/aa!'), { status: 403 })
   t.has(await ask(`http://a.test/${'a'.repeat(60)}!`), { status: 500 })
+})
+
+t.test('a long URL costs a usual expression no error, and no expression the proxy', async (t) => {
+  const statusOf = async (regex: string, path: string): Promise<number> => {
+    await load([siteOf('a.test', [routeOf({ steps: [{ kind: 'redirect-regex', regex, to: '/$1', permanent: true }] })])])
+    return (await ask(`http://a.test/${path}`)).status
+  }
+  for (const regex of [String.raw`([a-z]+)\.php`, '(.*)/old/(.*)', '([^?]*)/old'])
+    t.equal(await statusOf(regex, 'a'.repeat(60_000)), 200, regex)
+  t.equal(await statusOf(String.raw`a([a-z]+)\.php`, 'a'.repeat(60_000)), 500)
+  t.equal(await statusOf(String.raw`([a-z]+)\.php`, 'ab.php'), 308)
 })
 
 t.test('a request that may take a shortcut gets what the script would decide', async (t) => {

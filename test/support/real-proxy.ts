@@ -121,6 +121,8 @@ export async function realProxy(t: Test, program: ProxyProgram = HAPROXY): Promi
     await Promise.all([worker.end(), closed])
   })
 
+  const workers = (): readonly number[] => childrenOf(childrenOf(pid).at(-1)!)
+  const loadedBy = new Set<number>()
   const load: RealProxy['load'] = async (set, more) => {
     const { keeper, signal } = worker
     keeper.accept({
@@ -135,15 +137,16 @@ export async function realProxy(t: Test, program: ProxyProgram = HAPROXY): Promi
     })
     await keeper.configured(TASK, signal)
     if (proxy.exitCode !== null) throw new Error(`the proxy has ended: ${log}`)
+    if (program === HAPROXY) loadedBy.add(workers().at(-1)!)
     if (keeper.report?.Problem.startsWith('could not')) throw new Error(keeper.report.Problem)
   }
   await load([])
   return {
     tasks,
     pid,
-    workers: () => childrenOf(childrenOf(pid).at(-1)!),
+    workers,
     exited: once(proxy, 'exit').then(([code]) => code),
-    reloads: () => log.split('Reloading HAProxy').length - 1,
+    reloads: () => loadedBy.size - 1,
     stopWorker: () => worker.end(),
     report: () => worker.keeper.report,
     restartWorker: async () => {

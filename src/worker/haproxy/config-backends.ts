@@ -70,6 +70,8 @@ export const RELAY = `frontend relay
   http-request set-var(txn.order) fc_pp_tlv(${ORDER_FIELD})
   http-request lua.relay
   ${FORWARD}
+  http-response set-var(txn.reached) bool(1)
+  http-after-response set-header swarmctl-failed yes unless ${found('reached')}
   http-after-response set-header swarmctl-entry %[var(txn.address)] if ${found('address')}
 
 backend newer
@@ -85,9 +87,16 @@ const COMPRESSION = `filter compression
   http-response replace-header etag '^"(.*)"$' 'W/"\\1-gzip"' if { res.comp }
   http-response del-header accept-ranges if { res.comp }`
 
+/** Jetty marks its own tags with two hyphens. */
 export const ETAG_RULES = lines(
-  ['if-match', 'if-none-match'].map((name) => `http-request replace-value ${name} '^W/"(.*)-gzip"$' '"\\1"'`),
+  ['if-match', 'if-none-match'].map((name) => `http-request replace-value ${name} '^W/"(.*[^-]|)-gzip"$' '"\\1"'`),
 )
+
+/** Otherwise a task gets the scheme https, or no authority, and some refuse that. */
+const H2C_TARGET = 'http-request set-uri http://%[req.fhdr(host)]%[pathq] if { req.fhdr(host) -m len gt 0 }'
+
+/** HAProxy would pass an answer from HTTP/2 on in chunks, which HTTP/1.0 does not know. */
+const OLD_CLIENT = `use-server http1 if { req.ver 1.0 } !{ var(txn.server) -m str relay }`
 
 /** A filter costs time for every request of its back end, so a transport has a back end for each choice of filters. */
 export function backends(transport: Transport): readonly string[] {
@@ -97,15 +106,21 @@ export function backends(transport: Transport): readonly string[] {
   retry-on conn-failure empty-response
   option redispatch 1
   http-reuse always
+  # Some programs write a space into a header's name. Browsers refuse such an answer, so the header goes.
+  option accept-unsafe-violations-in-http-response
+  http-response del-header " " -m sub
+  ${isH2c ? H2C_TARGET : ''}
   http-request set-retries 0 if ${found('last')}
   http-request set-timeout server var(txn.timeout) if ${found('timeout')}
   http-response set-timeout server ${FOREVER} if ${found('timeout')}
   ${FROM_RELAY}
+  ${trust ? OLD_CLIENT : ''}
   use-server %[var(txn.server)] if ${found('server')}
   use-server pooled if TRUE
   # Without pool-low-conn, the pool would hold only as many connections as are in use at once, for all services together.
   server pooled ${server} pool-conn-name date(0,ms),div(${POOL_MS}),concat(,txn.sni) pool-purge-delay 500ms pool-low-conn 10000
   server fresh ${server} pool-max-conn 0
+  ${trust ? `server http1 ${server.replace('alpn h2,', 'alpn ')} pool-max-conn 0` : ''}
   # Only while HAProxy chooses the next server can it tell how the first attempt has failed, and it needs two servers to choose from.
   balance hash lua.judge
   ${lines(['relay', 'relay2'].map((name) => relayServer(name, isH2c || trust ? 'proto h2 ws h1' : '')))}`

@@ -48,11 +48,9 @@ export function configFiles(options: ConfigOptions): ReadonlyMap<string, string>
     CHECKS,
     ...transports.flatMap(backends),
   ]
-  const pem = (der: string): string =>
-    `-----BEGIN CERTIFICATE-----\n${der.replace(/.{1,64}/g, '$&\n')}-----END CERTIFICATE-----\n`
   return new Map([
     ...transports.flatMap(({ id, trust }) =>
-      typeof trust === 'object' ? [[`roots-${id}.pem`, trust.map(pem).join('')] as const] : [],
+      typeof trust === 'object' ? [[`roots-${id}.pem`, trust.map(trustedPem).join('')] as const] : [],
     ),
     [VERSION_MAP, 'table 0\n'],
     ['balancers.list', `${proxyProtocolFrom.join('\n')}\n`],
@@ -66,19 +64,27 @@ export function configFiles(options: ConfigOptions): ReadonlyMap<string, string>
   ])
 }
 
+/** Without the mark "trusted for servers", OpenSSL would trust only a root, and not an intermediate CA or a task's own certificate. */
+function trustedPem(der: string): string {
+  const marked = Buffer.concat([Buffer.from(der, 'base64'), Buffer.from('300c300a06082b06010505070301', 'hex')])
+  const text = marked.toString('base64').replace(/.{1,64}/g, '$&\n')
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${text}-----END TRUSTED CERTIFICATE-----\n`
+}
+
 const GLOBAL = `global
   stats socket ${PROXY_FOLDER}/${ADMIN_SOCKET} level admin
   mworker-max-reloads ${MAX_RELOADS}
   # By default, HAProxy takes memory for a million connections.
   fd-hard-limit 131072
   # The header of a request or an answer must fit into one buffer, beside what the proxy adds.
-  tune.bufsize 73728
-  tune.maxrewrite 8192
+  tune.bufsize 90112
+  tune.maxrewrite 24576
   tune.http.maxhdr 1000
   tune.memory.hot-size 2097152
   # Nearly all clients resume a session by its ticket, and no pattern is slow enough for a cache.
   tune.ssl.cachesize 1000
   tune.pattern.cache-size 0
+  tune.h2.fe.max-concurrent-streams 250
   tune.h2.fe.glitches-threshold 1000
   tune.quic.frontend.glitches-threshold 1000
   # Otherwise the kernel takes megabytes for a slow client at once, and its task sees a download that pauses.
@@ -167,6 +173,7 @@ function visitors(options: ConfigOptions): string {
   error-log-format %[str()]
   http-request set-var(txn.start) date(0,us)
   http-request set-var(txn.client) src
+  http-request set-var(txn.old) bool(1) if { req.ver 1.0 }
   http-request set-var-fmt(txn.request) '${REQUEST}'
   http-request set-uri %[pathq] if { req.ver -m beg 1 } { url_beg -i http }
   ${ETAG_RULES}
@@ -181,9 +188,11 @@ function visitors(options: ConfigOptions): string {
   http-request set-timeout client ${FOREVER} if { req.fhdr(content-type) -m beg application/grpc }
   ${FORWARD}
   http-response lua.replace if ${found('pages')}
-  http-response set-var(txn.length) res.fhdr(content-length)
-  http-response set-var-fmt(txn.head) "%[res.hdrs,length] %[res.fhdr_cnt]" unless ${found('length')}
+  http-after-response set-var(txn.length) res.fhdr(content-length)
+  http-after-response set-var-fmt(txn.head) "%[res.hdrs,length] %[res.fhdr_cnt]" unless ${found('length')}
+  http-after-response del-header swarmctl-failed
   http-after-response del-header keep-alive
+  http-after-response del-header transfer-encoding if ${found('old')}
   http-after-response del-header proxy-authenticate
   http-after-response del-header upgrade unless { status 101 }
   http-after-response del-header alt-svc

@@ -23,7 +23,7 @@ const START = `rm -f ${LOG_PIPE} && mkfifo ${LOG_PIPE} && exec ${LOG_DESCRIPTOR}
 keep() { while :; do perl "$@"; sleep 1; done; }
 keep ${PROGRAM_FOLDER}/access-log.pl ${LOG_PIPE} ${LOG_FOLDER} &
 keep ${PROGRAM_FOLDER}/bcrypt.pl ${PROXY_FOLDER}/${BCRYPT_SOCKET} &
-haproxy -W -db -S ${PROXY_FOLDER}/${MASTER_SOCKET} -f ${PROGRAM_FOLDER}/${CONFIG_FILE} &
+haproxy -W -db -S ${PROXY_FOLDER}/${MASTER_SOCKET} -f ${PROGRAM_FOLDER}/${CONFIG_FILE} 2>&${LOG_DESCRIPTOR} &
 master=$!
 trap 'kill -USR1 $master' USR1 TERM
 while wait $master; status=$?; kill -0 $master 2>/dev/null; do :; done

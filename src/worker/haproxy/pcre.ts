@@ -10,6 +10,8 @@ export type Pcre = {
 /** PCRE2 backtracks, so a request could keep it busy for years. This many steps take a few milliseconds. */
 const MAX_STEPS = 1_000_000
 const TOKEN = /\\.|\[\^?(?:\\.|[^\]])+\]|\(\?P<\w+>|\(\??|./gs
+const SET = String.raw`(\.|\\[dDsSwW]|\[\^?(?:\\.|[^\]])+\])`
+const LEADING_RUN = new RegExp(String.raw`^(?:${SET}[*+]|\(${SET}[*+]\??\)(?![*+?{]))`)
 
 /**
  * The result also matches if `regex` does not, but then without groups. HAProxy reports too many steps as no match, and a guard must be
@@ -27,10 +29,23 @@ export function pcreOf(regex: string, groups: readonly number[] = [], isAtStart 
       if (token === '$') return '\\z'
       return token.startsWith('[') ? classOf(token) : token
     })
-    return `(*LIMIT_MATCH=${MAX_STEPS})^(?:((?s:.*?))(${body})|)`
+    // PCRE2 does not count the steps of a repeat that it has made possessive.
+    return `(*NO_AUTO_POSSESS)(*LIMIT_MATCH=${MAX_STEPS})^(?:((?s:.*?))${startTest(regex)}(${body})|)`
   }
   const each = Object.fromEntries(groups.map((group) => [group, capturing(group)]))
   return { first: capturing(0), ...(groups.length > 0 && { groups: each }) }
+}
+
+/** A match of `(.*)/old` or `[a-z]+\.php` cannot begin in the middle of such a run, and trying that at each place takes quadratic time. */
+function startTest(regex: string): string {
+  const [, bare, grouped] = LEADING_RUN.exec(regex) ?? []
+  const sign = bare ?? grouped
+  let depth = 0
+  const hasAlternatives = regex.match(TOKEN)?.some((token) => {
+    depth += Number(token.startsWith('(')) - Number(token === ')')
+    return token === '|' && depth === 0
+  })
+  return sign && !hasAlternatives ? `(?<!${sign.startsWith('[') ? classOf(sign) : sign})` : ''
 }
 
 /** PCRE2 refuses `[\w-.]` as a range, and takes `[.a.]` for one of POSIX's classes. */

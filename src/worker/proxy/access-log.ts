@@ -74,7 +74,7 @@ export function accessEntry(logged: LoggedRequest): AccessEntry {
 /** Before compression. For a body without a length, or one that broke off, the count may be wrong by some bytes. */
 function bodyBytes({ size, ending, sent, head, status, request }: LoggedRequest): number {
   if (typeof size !== 'string') return isAmount(size) ? size : 0
-  if (request.method === 'HEAD' || status === 304 || !isAmount(sent)) return 0
+  if (request.method === 'HEAD' || status === 304 || status === 0 || !isAmount(sent)) return 0
   const [headBytes = 0, lineCount = 0] = textOf(head).split(' ').map(Number)
   const counted = Math.max(0, sent - STATUS_LINE_BYTES - (headBytes - 4 * lineCount - 2)) || 0
   const length = /^\d+$/.test(size) ? Number(size) : Infinity

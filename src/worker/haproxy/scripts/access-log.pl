@@ -1,5 +1,5 @@
 # Copies the access log from a pipe into files, and keeps the last four. HAProxy can write a log only to a descriptor or a socket, and
-# the log must go on while swarmd is stopped.
+# the log must go on while swarmd is stopped. HAProxy's messages come through the same pipe, and go on to the container's log.
 
 my ($pipe_path, $folder) = @ARGV;
 my $FILE_BYTES = 10 * 1024 * 1024;
@@ -7,6 +7,8 @@ my $KEPT_FILES = 4;
 my ($F_SETPIPE_SZ, $PIPE_BYTES) = (1031, 1024 * 1024);
 # One read and one write for many lines cost far less than one for each.
 my $PAUSE_SECONDS = 0.05;
+# Each stop and each reload has twenty of these warnings, which would bury the failures of requests.
+my $ROUTINE = qr/^\[WARNING\] +\(\d+\) : (Proxy \S+ stopped|Exiting Master|All workers exited|\w+ worker \S+ exited with code 0)/;
 
 sub path_of { sprintf '%s/access-%08d.log', $folder, shift }
 
@@ -18,7 +20,8 @@ my ($file, $text) = (undef, '');
 while (my $count = sysread $pipe, $text, $PIPE_BYTES, length $text) {
   my $lines = substr $text, 0, rindex($text, "\n") + 1, '';
   # A connection that fails before a request leaves an empty line.
-  $lines =~ s/^-?\n//mg;
+  print STDERR grep { !/^-?$|$ROUTINE/ } $lines =~ /^(?!\{).*\n/mg;
+  $lines =~ s/^(?!\{).*\n//mg;
   if ($file && (-s $file) + length $lines > $FILE_BYTES) {
     undef $file;
     unlink path_of(++$number - $KEPT_FILES);

@@ -64,7 +64,6 @@ function answers.send(request, answer)
     headers[edit.name] = values
   end
   txn:unset_var('txn.edits')
-  txn:set_var('txn.length', #answer.body)
   if answer.cause then
     local service = logs.service_in(txn:get_var('txn.route'))
     logs.warn(answer.status, request.method .. ' ' .. request.host .. request.uri, service, answer.cause)

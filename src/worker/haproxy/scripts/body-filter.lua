@@ -18,7 +18,8 @@ function Counter:http_payload(txn, message)
   -- HAProxy would take a result, also nil, as the number of bytes to pass on.
   if self.left >= 0 then return end
   txn:unset_var('txn.edits')
-  txn:done({ status = 413, body = 'Content Too Large\n', headers = { ['content-type'] = { 'text/plain; charset=utf-8' } } })
+  -- HAProxy would cut a body off, because the request is still arriving.
+  txn:done({ status = 413 })
 end
 
 return Counter

@@ -5,6 +5,14 @@ local dns = { A = 1, AAAA = 28 }
 local server
 for line in io.lines('/etc/resolv.conf') do server = server or line:match('^nameserver%s+(%S+)') end
 
+-- The address that /etc/hosts has for a name; `service update --host-add` writes it.
+function dns.in_hosts(name)
+  local file <close> = assert(io.open('/etc/hosts'))
+  for address, names in ('\n' .. file:read('a'):lower()):gmatch('\n[ \t]*([%x.:]+)([ \t][^#\n]*)') do
+    if (names:gsub('%s', ' ') .. ' '):find(' ' .. name .. ' ', 1, true) then return address end
+  end
+end
+
 local function after_name(message, at)
   while true do
     local length = message:byte(at)

@@ -8,7 +8,7 @@ local tasks = require('tasks')
 local forward = {}
 
 local SAFE = { GET = true, HEAD = true, OPTIONS = true, TRACE = true }
-local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address', 'logged' }
+local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address', 'logged', 'maxBody' }
 
 local function cookie_of(request, backend)
   return backend.cookie and request.txn.f:req_cook(backend.cookie)
@@ -88,14 +88,17 @@ function forward.start(request)
   if backend.tlsName then request.sni = backend.tlsName ~= '' and backend.tlsName or routes.bare_host(request):gsub('%.$', '') end
   if backend.namesClient then txn:set_var('txn.source', request.client) end
   if backend.cookie then txn:set_var('txn.edits', true) end
-  if request.pages then
-    -- Only there do the proxy's own failures become answers that a page can replace.
+  -- Only behind the relay do the proxy's own failures become usual answers, which a page can replace and which reach a client that is
+  -- still sending.
+  local is_counted_there = request.counts_body and has_body
+  if request.pages or is_counted_there then
     txn:set_var('txn.server', 'relay')
   elseif not is_whole and not backend.isH2c then
     -- If a reused connection breaks and HAProxy lacks a copy of the request, it hangs up on the client, and a browser sends it again.
     txn:set_var('txn.server', 'fresh')
   end
-  local variant = (backend.compresses and has['accept-encoding'] and '-gzip' or '') .. (request.counts_body and '-counted' or '')
+  local variant = (backend.compresses and has['accept-encoding'] and '-gzip' or '')
+    .. (request.counts_body and not is_counted_there and '-counted' or '')
   aim(request, backend, address, variant)
 end
 
@@ -114,7 +117,8 @@ end
 -- What the relay must do with a request.
 function forward.order(txn, request)
   local phase = txn.f:txn_conn_retries() == 0 and 'first' or request.phase or 'lost'
-  return forward.order_text(setmetatable({ phase = phase, sni = request.sni, address = request.address }, { __index = request.target }))
+  local own = { phase = phase, sni = request.sni, address = request.address, maxBody = request.counts_body }
+  return forward.order_text(setmetatable(own, { __index = request.target }))
 end
 
 function forward.relay(request)
@@ -146,7 +150,9 @@ function forward.relay(request)
   elseif not SAFE[request.method] then
     txn:set_var('txn.server', 'fresh')
   end
-  aim(request, target, address, '')
+  request.counts_body = tonumber(target.maxBody)
+  if request.counts_body then txn:set_var('txn.max_body', request.counts_body) end
+  aim(request, target, address, request.counts_body and '-counted' or '')
 end
 
 function forward.edit(request)

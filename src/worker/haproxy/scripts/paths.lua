@@ -67,6 +67,11 @@ function paths.without(path, prefix)
   return '/' .. path:sub(sign == '/' and after or at)
 end
 
+-- Browsers send some of these signs as they are, and servers such as Tomcat refuse them.
+function paths.escaped(path)
+  return (path:gsub('["<>\\^`{|}\128-\255]', escape))
+end
+
 -- A path from a replacement, which may have signs that would end it.
 function paths.valid(path)
   return (path:gsub('^/?', '/'):gsub('[?#]', escape))

@@ -37,8 +37,9 @@ local function parsed(text)
   local body = headers['transfer-encoding'] and dechunked(rest) or not headers['transfer-encoding'] and rest or nil
   if #text >= MAX_ANSWER or length and #rest < length then body = nil end
   for _, name in ipairs(HOP_HEADERS) do headers[name] = nil end
-  headers['swarmctl-entry'] = nil
-  return { status = tonumber(status), headers = headers, body = body }
+  local is_from_relay = headers['swarmctl-failed'] ~= nil
+  headers['swarmctl-entry'], headers['swarmctl-failed'] = nil, nil
+  return { status = tonumber(status), headers = headers, body = body, is_from_relay = is_from_relay }
 end
 
 -- Sends a GET. `headers` has a list of values for each name. Returns nil if there is no answer.

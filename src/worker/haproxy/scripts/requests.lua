@@ -2,6 +2,7 @@
 
 local addresses = require('addresses')
 local answers = require('answers')
+local paths = require('paths')
 
 local requests = {}
 
@@ -29,7 +30,7 @@ end
 -- What follows from the names of a request's headers; nil if one is invalid.
 local function study(text, client_header)
   local names = { has = {}, spellings = {}, removed = {} }
-  for name in (text .. ':'):gmatch('(.-):') do
+  for name in text:gmatch('[^:]+') do
     if not name:find("^[%w!#$%%&'*+.^_`|~-]+$") then return nil end
     local usual = plain(name)
     if not names.has[name] then
@@ -77,7 +78,11 @@ end
 function requests.set(request, name, value)
   local http = request.txn.http
   for _, spelling in ipairs(request.names.spellings[plain(name)] or {}) do http:req_del_header(spelling) end
-  if value then http:req_set_header(name, value) else http:req_del_header(name) end
+  http:req_del_header(name)
+  if not value then return end
+  http:req_add_header(name, value)
+  -- HAProxy says nothing if its buffer is full.
+  if request.txn.f:req_fhdr_cnt(name) == 0 then error('there is no room for the header ' .. name) end
 end
 
 -- with the changes of the steps so far
@@ -155,18 +160,23 @@ function requests.read(request)
   request.scheme = request.is_secure and 'https' or 'http'
   request.client = f:src() or UNKNOWN
   if request.client == UNKNOWN and f:so_name() == 'probe' then txn:set_loglevel(-1) end
-  if not names or not names.has.host or uri:find('[%c #]') or request.method == 'CONNECT' then return answers.bad_request() end
+  if not names or not (names.has.host or request.version == '1.0') or uri:find('[%c #]') or request.method == 'CONNECT' then return answers.bad_request() end
   if uri == '' and request.method == 'OPTIONS' then return { status = 200, body = '', headers = {} } end
   if uri:byte() ~= 47 then return answers.bad_request() end
   if request.path:find('%', 1, true) and request.path:gsub('%%%x%x', ''):find('%', 1, true) then return answers.bad_request() end
 
   local has = names.has
+  local escaped = paths.escaped(request.path)
+  if escaped ~= request.path then
+    request.path = escaped
+    http:req_set_path(escaped)
+  end
   if frame.trustedProxies and addresses.within(requests.client_digits(request), frame.trustedProxies) then read_front(request, frame) end
   if has.connection or has.upgrade or has.te then remove_hop_headers(request) end
   for _, name in ipairs(names.removed) do http:req_del_header(name) end
   local client, scheme = request.client, request.scheme
   http:req_add_header('x-forwarded-for', client)
-  http:req_add_header('x-forwarded-host', host)
+  if has.host then http:req_add_header('x-forwarded-host', host) end
   http:req_add_header('x-forwarded-port', requests.port(request))
   http:req_add_header('x-forwarded-proto', scheme)
   http:req_add_header('x-real-ip', client)

@@ -79,7 +79,8 @@ end
 
 local function is_plain(request)
   local backend = request.target
-  return not (request.rule.canary or request.has_met_conditions or request.frame.trustedProxies
+  -- Only a valid name is short enough to keep.
+  return request.name and not (request.rule.canary or request.has_met_conditions or request.frame.trustedProxies
     or request.frame.clientHeader ~= 'x-forwarded-for' or backend.isOutside or backend.cookie or backend.tlsName or backend.timeoutMs
     or backend.hidesHost or backend.namesClient)
 end

@@ -170,7 +170,7 @@ function steps.with_page(request, answer)
     local status = pages.step.statuses[tostring(answer.status)]
     local values = { ['{status}'] = status, ['{originalStatus}'] = answer.status, ['{url}'] = pages.url }
     local page = status and peers.ask(request, pages.step.peer, pages.step.uri:gsub('%b{}', values), pages.headers)
-    if page and page.body then
+    if page and page.body and not page.is_from_relay then
       answer = { status = status, body = page.body, headers = page.headers, cause = answer.cause }
       request.edits = request.edits and table.move(request.edits, 1, pages.edits, 1, {})
     end

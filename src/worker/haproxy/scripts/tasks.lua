@@ -52,7 +52,8 @@ local function watch(names)
 end
 
 local function look_up(name, is_outside)
-  if addresses.digits(name) then return { name } end
+  local fixed = is_outside and (addresses.digits(name) and name or dns.in_hosts(name))
+  if fixed then return { fixed } end
   local socket = dns.connect(ANSWER_MS)
   if not socket then return nil end
   local found = dns.ask(socket, name, dns.A)
