@@ -450,8 +450,8 @@ export interface ProxyReport {
   /** the ACME account thumbprint in the configuration that the proxy has loaded */
   readonly Thumbprint: string
   readonly Problem: string
-  /** the version of HAProxy, such as 3.2.31; undefined if the proxy is a Caddy */
+  /** the version of HAProxy, such as 3.2.31; undefined for the kept Caddy */
   readonly HAProxy?: string
-  /** the version of Go that the proxy was built with, such as 1.26.0; undefined if the proxy has not told it */
+  /** only for the kept Caddy: the version of Go that it was built with, such as 1.26.0; undefined if it has not told it */
   readonly GoVersion?: string
 }

@@ -156,7 +156,7 @@ function cachedCertificate(secret: Contents): GivenCertificate {
   return known
 }
 
-/** Parses a user's certificate and key. Refuses any that Caddy cannot load, because Caddy would then reject the routes of all services. */
+/** Parses a user's certificate and key. Refuses what the kept Caddy cannot load, because it would then reject the routes of all services. */
 function parseCertificate(secret: Contents): GivenCertificate {
   const { key, chain } = parsePem(textOf(secret))
   const leaf = chain.find((one) => one.checkPrivateKey(key))

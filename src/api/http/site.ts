@@ -3,8 +3,9 @@
 import type { Limit, Route, RouteOptions, Step, Trust } from '../routes/route.ts'
 import type { ProxySettings } from './proxy-settings.ts'
 
-/** The path in the proxy's container of a folder that the worker provides. It holds Caddy's initial configuration and admin socket. */
+/** The path in the proxy's container of a folder that the worker provides. It holds the sockets between the two. */
 export const PROXY_FOLDER = '/run/swarmctl'
+/** Only for the kept Caddy: the configuration in PROXY_FOLDER with which it starts. */
 export const PROXY_START_FILE = 'start.json'
 
 export interface KeyPair {
@@ -31,7 +32,7 @@ export interface SiteRoute extends Pick<Route, 'scheme' | 'path' | 'match' | 'wh
   readonly url: string
   /**
    * true: a later route has different access checks. This route then takes a request only if it also matches under Traefik's rules, in
-   * which paths are case-sensitive; see worker/proxy/site-rules.ts.
+   * which paths are case-sensitive; see worker/proxy/route-rules.ts.
    */
   readonly isStrict?: boolean | undefined
   readonly steps: readonly Step[]

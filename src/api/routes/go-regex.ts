@@ -1,5 +1,5 @@
-// Validates regular expressions for the proxy. If Caddy cannot compile an expression, it refuses the routes of all services. So only a
-// subset of Go's syntax is accepted, which this file checks token by token.
+// Validates regular expressions for the proxy. Only a subset of Go's syntax is accepted, which this file checks token by token, because
+// the worker must rewrite each expression for HAProxy (worker/haproxy/pcre.ts). Go's limits of size are for the kept Caddy.
 
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { invalid, itemsOf } from './route-values.ts'

@@ -36,8 +36,8 @@ export function fewHeaders<T>(headers: readonly T[]): readonly T[] {
 }
 
 /**
- * Parses a header's value, and joins its lines into one. The value may contain braces, because the worker escapes them for Caddy. Errors
- * never quote the value.
+ * Parses a header's value, and joins its lines into one. It may contain braces, which the proxy sends as plain text. Errors never quote
+ * the value.
  */
 export function headerValueOf(text: string): string {
   if (text.length > MAX_VALUE) throw new ValueError(`the value has ${text.length} characters, ${MAX_VALUE} at most`)

@@ -1,5 +1,5 @@
-// Parses the values in route labels. All functions throw a ValueError that names the cause. No result contains a
-// brace, so none can become a placeholder in Caddy's configuration, such as {file./etc/passwd}.
+// Parses the values in route labels. All functions throw a ValueError that names the cause. No result contains a brace. That rule is for
+// the kept Caddy, which would fill in a placeholder such as {file./etc/passwd}.
 
 import { domainToASCII } from 'node:url'
 import { ValueError } from '../../lib/go-text/strconv.ts'

@@ -70,7 +70,7 @@ export class ProxyController implements Controller {
     return { transactions: changes.map((change) => [change]) }
   }
 
-  /** There is no way back to a Caddy that nodes cannot drive, so that update stays paused. */
+  /** There is no way back to an image that nodes cannot drive, so that update stays paused. */
   #needsRollback(view: StoreView, proxy: Service): boolean {
     const isOwnPause = this.#sawPause || !suitsOldNodes(programOf(proxy.spec))
     const hasWayBack = isChangingImage(proxy) && !isUnsupportedCaddy(imageOf(proxy.previousSpec))

@@ -22,7 +22,7 @@ export interface HostQuestion {
 
 /** The client response timer of RFC 8767 §5. */
 const CLIENT_WAIT_MS = 1800
-/** Caddy's limit of a request's retries does not interrupt a lookup. It asks again every 100 ms, so it still gets a late answer. */
+/** The proxy checks a request's time limit only between lookups. It asks again every 100 ms, so it still gets a late answer. */
 export const PROXY_WAIT_MS = 250
 export const STALE_MAX_MS = 24 * 3_600_000
 /** For this time after a lookup has failed, a query does not wait for the next one. */

@@ -1,15 +1,13 @@
 // Writes Caddy's JSON configuration for a set of sites. Caddy's own certificate management is off: the proxy contacts
 // neither an ACME server nor an OCSP server, and writes no key to a disk.
 
-import { withClosedAllowLists } from '../../api/http/blind-site.ts'
-import { DEFAULT_PROXY_SETTINGS, hasUpstreamProxy, type ProxySettings } from '../../api/http/proxy-settings.ts'
-import { PROXY_FOLDER, type Site, type SiteRoute } from '../../api/http/site.ts'
+import { hasUpstreamProxy } from '../../api/http/proxy-settings.ts'
+import { PROXY_FOLDER, type Site } from '../../api/http/site.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
-import { answersChallenges } from '../proxy/route-rules.ts'
+import type { Frame } from '../proxy-driver.ts'
 import { ACCESS_LOG, ACCESS_LOGGER, LOG_FIELDS } from './caddy-access-log.ts'
 import { frontFields, frontRoutes, ifFrontHasHttps } from './caddy-front.ts'
 import { forwardedHeaders } from './caddy-headers.ts'
-import { HostTree } from './caddy-host-tree.ts'
 import {
   CONNECTION_POLICIES,
   certificateAutomation,
@@ -21,7 +19,7 @@ import {
   namedRoutes,
 } from './caddy-lookup.ts'
 import { PROBE_SERVER, PROBE_UNLOGGED } from './caddy-probe.ts'
-import { answer, type CaddyRoute, type Dialect } from './caddy-routes.ts'
+import { answer, type CaddyRoute } from './caddy-routes.ts'
 
 const STATUS = '{http.error.status_code}'
 
@@ -63,59 +61,36 @@ export const START_CONFIG = {
 
 const NOT_FOUND: CaddyRoute = { handle: [answer(404, 'No service has this route.\n')] }
 
-type RoutesOf = (scheme: SiteRoute['scheme']) => readonly CaddyRoute[]
-
-export interface ConfigOptions {
-  /** If given, Caddy looks sites up in a table of files (see caddy-lookup.ts) instead of having them in its configuration. */
-  readonly lookup?: Lookup
-  readonly settings?: ProxySettings
-}
-
-export function caddyConfig(
-  all: readonly Site[],
-  thumbprint: string,
-  dialect: Dialect,
-  options: ConfigOptions = {},
-): object {
-  const { lookup, settings: wanted = DEFAULT_PROXY_SETTINGS } = options
-  const isBlind = dialect === '2.6' && hasUpstreamProxy(wanted)
-  const settings = isBlind ? DEFAULT_PROXY_SETTINGS : wanted
-  // A proxy without the lookup table writes no access log: it has no volume for the log, or its Caddy is too old to add our fields.
-  const logsAccess = settings.logsAccess && lookup !== undefined
-  const sites = all
-    .filter((site) => !lookup || hasOddNames(site))
-    .map((site) => (isBlind ? withClosedAllowLists(site) : site))
-    .sort((a, b) => compareText(a.host, b.host))
+/** @param sites Only the certificates of those with odd names become part of the configuration. Caddy finds all else in the table. */
+export function caddyConfig(sites: readonly Site[], { thumbprint, settings }: Frame, lookup: Lookup): object {
+  const { logsAccess } = settings
   const first = [
     ...(logsAccess ? [LOG_FIELDS, PROBE_UNLOGGED] : []),
-    ...frontRoutes(settings, dialect),
+    ...frontRoutes(settings),
     forwardedHeaders(settings),
   ]
-  const host = sites.filter(answersChallenges).map((site) => site.host)
-  const ifOwn = lookup ? ifChallenged : (handle: readonly object[]) => [{ match: [{ host }], handle }]
-  const challenge = challengeRoutes(thumbprint, ifOwn)
+  const challenge = challengeRoutes(thumbprint, ifChallenged)
   // The ACME server may ask for a new host before this proxy has its site.
   const unrouted = challengeRoutes(thumbprint, (handle) => [{ handle }])
   const pairs = new Map(
-    sites.flatMap(({ certificate }) => (certificate ? [[certificate.certPem, certificate.keyPem] as const] : [])),
+    sites
+      .filter(hasOddNames)
+      .sort((a, b) => compareText(a.host, b.host))
+      .flatMap(({ certificate }) => (certificate ? [[certificate.certPem, certificate.keyPem] as const] : [])),
   )
-  const server = (routesWith: (routesOf: RoutesOf) => readonly CaddyRoute[]): object => {
-    const tree = new HostTree(sites, dialect)
-    const routes = routesWith(lookup ? lookupRoutes : (scheme) => tree.routes(scheme))
-    return {
-      automatic_https: { disable: true },
-      read_header_timeout: '1m',
-      errors: { routes: FAILURE_PAGES },
-      logs: logsAccess ? {} : undefined,
-      routes: [...first, ...routes, NOT_FOUND],
-      named_routes: lookup ? namedRoutes(lookup) : tree.namedRoutes,
-    }
-  }
+  const server = (routes: readonly CaddyRoute[]): object => ({
+    automatic_https: { disable: true },
+    read_header_timeout: '1m',
+    errors: { routes: FAILURE_PAGES },
+    logs: logsAccess ? {} : undefined,
+    routes: [...first, ...routes, NOT_FOUND],
+    named_routes: namedRoutes(lookup),
+  })
   const http = {
-    ...server((routesOf) => [
+    ...server([
       ...challenge,
-      ...ifFrontHasHttps(settings, () => routesOf('https')),
-      ...routesOf('http'),
+      ...ifFrontHasHttps(settings, lookupRoutes('https')),
+      ...lookupRoutes('http'),
       ...unrouted,
     ]),
     ...frontFields(settings, []),
@@ -125,20 +100,20 @@ export function caddyConfig(
   }
   const https = {
     // Answer ACME challenges here too if a CDN or load balancer is in front of the proxy: it may redirect the ACME server to HTTPS.
-    ...server((routesOf) => [...(hasUpstreamProxy(settings) ? challenge : []), ...routesOf('https')]),
+    ...server([...(hasUpstreamProxy(settings) ? challenge : []), ...lookupRoutes('https')]),
     ...frontFields(settings, [{ wrapper: 'tls' }]),
     listen: [':443'],
-    tls_connection_policies: lookup ? CONNECTION_POLICIES : [{}],
+    tls_connection_policies: CONNECTION_POLICIES,
   }
   const load_pem = [...pairs].map(([certificate, key]) => ({ certificate, key }))
   return {
     ...START_CONFIG,
     logging: { logs: { ...LOGS, access: logsAccess ? ACCESS_LOG : undefined } },
     apps: {
-      http: { servers: { http, https, probe: PROBE_SERVER, certificates: lookup && certificateServer(lookup) } },
+      http: { servers: { http, https, probe: PROBE_SERVER, certificates: certificateServer(lookup) } },
       tls: {
         certificates: { load_pem },
-        automation: lookup && certificateAutomation(lookup),
+        automation: certificateAutomation(lookup),
         disable_ocsp_stapling: true,
       },
     },

@@ -6,10 +6,10 @@ import { urlHost } from '../../api/http/url-host.ts'
 import { BACKEND_SUFFIX, externalBackend, HELD_PREFIX } from '../../api/networks/backend-address.ts'
 import { HOLD_MAX_MS } from '../../api/networks/data-plane.ts'
 import { quoted } from '../../api/routes/go-regex.ts'
-import { type Peer, type Trust, UNAVAILABLE } from '../../api/routes/route.ts'
+import type { Peer, Trust } from '../../api/routes/route.ts'
 import { ONLY_CLIENT } from './caddy-front.ts'
 import type { HeaderChanges } from './caddy-headers.ts'
-import { type CaddyRoute, type Dialect, page, whenMatches } from './caddy-routes.ts'
+import { type CaddyRoute, whenMatches } from './caddy-routes.ts'
 
 const TYPES: readonly string[] = [
   ...['html', 'css', 'plain', 'javascript', 'csv', 'markdown', 'calendar', 'vtt', 'x-'].map((type) => `text/${type}*`),
@@ -100,16 +100,15 @@ export interface Forwarding {
  * that this very request has crashed the task. To keep it from crashing all tasks, later attempts use only new connections, and stop at the
  * first task that accepts one.
  */
-export function forward(to: Backend, dialect: Dialect, { changes, isLastServer }: Forwarding): readonly object[] {
+export function forward(to: Backend, { changes, isLastServer }: Forwarding): readonly object[] {
   const backend = { ...to, changes }
-  if (backend.proxyProtocol && dialect === '2.6') return page(UNAVAILABLE.html)
-  const first = reverseProxy(backend, dialect, isLastServer ? POOLED : UNPOOLED, ONCE)
+  const first = reverseProxy(backend, isLastServer ? POOLED : UNPOOLED, ONCE)
   const tryFor = (mostMs: number): object =>
-    reverseProxy(backend, dialect, UNPOOLED, `${Math.min(backend.timeoutMs ?? mostMs, mostMs)}ms`)
+    reverseProxy(backend, UNPOOLED, `${Math.min(backend.timeoutMs ?? mostMs, mostMs)}ms`)
   const fail = { handler: 'error', status_code: '{http.error.status_code}', error: '{http.error.message}' }
   const later = backend.external
     ? onError(tryFor(RETRY_MS), 'unresolved', NO_UPSTREAMS, NO_ADDRESS, fail)
-    : onError(holdQuestion(backend, dialect), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
+    : onError(holdQuestion(backend), 'held', '^dial ', tryFor(HOLD_MAX_MS), tryFor(RETRY_MS))
   return [onError(first, 'unsent', NOT_CONNECTED, later, fail)]
 }
 
@@ -123,10 +122,10 @@ function onError(attempt: object, name: string, regex: string, matched: object, 
  * Asks the node's name server whether the service's connections are held, since a reload for each hold would disturb all routes. The
  * handler always fails: with a refused dial if the name resolves, because nothing can listen on port 0, and else for lack of upstreams.
  */
-function holdQuestion({ serviceId }: Backend, dialect: Dialect): object {
+function holdQuestion({ serviceId }: Backend): object {
   return {
     handler: 'reverse_proxy',
-    dynamic_upstreams: upstreamsNamed(`${HELD_PREFIX}${serviceId}`, 0, dialect),
+    dynamic_upstreams: upstreamsNamed(`${HELD_PREFIX}${serviceId}`, 0),
     load_balancing: { try_duration: ONCE, retry_match: ONLY_UNSENT },
   }
 }
@@ -134,7 +133,7 @@ function holdQuestion({ serviceId }: Backend, dialect: Dialect): object {
 /** The common fields of a handler that sends a request to a server other than the route's tasks. */
 export function forwardToPeer({ serviceId = '', external, origin, port, protocol, tls }: Peer): object {
   const backend = { serviceId, service: '', external, port, protocol, tls, timeoutMs: PEER_TIMEOUT_MS }
-  const proxy = reverseProxy({ ...backend, compress: false, changes: {} }, 'current', UNPOOLED, `${RETRY_MS}ms`)
+  const proxy = reverseProxy({ ...backend, compress: false, changes: {} }, UNPOOLED, `${RETRY_MS}ms`)
   if (serviceId) return proxy
   return { ...proxy, dynamic_upstreams: undefined, upstreams: [{ dial: `${new URL(origin).hostname}:${port}` }] }
 }
@@ -145,7 +144,6 @@ export function forwardToPeer({ serviceId = '', external, origin, port, protocol
  */
 function reverseProxy(
   backend: Backend & { readonly changes: HeaderChanges },
-  dialect: Dialect,
   keepAlive: object,
   tryDuration: string,
 ): object {
@@ -154,7 +152,7 @@ function reverseProxy(
   const host = hidesHost ? ownHost(backend) : tls && '{http.request.hostport}'
   return {
     handler: 'reverse_proxy',
-    dynamic_upstreams: upstreamsOf(backend, dialect),
+    dynamic_upstreams: upstreamsOf(backend),
     load_balancing: {
       selection_policy: selectionPolicy(backend, tryDuration === ONCE),
       try_duration: tryDuration,
@@ -181,7 +179,7 @@ function reverseProxy(
     },
     handle_response: compress ? COMPRESSION : undefined,
     flush_interval: '100ms',
-    stream_close_delay: dialect === 'current' ? '876000h' : undefined,
+    stream_close_delay: '876000h',
   }
 }
 
@@ -195,14 +193,14 @@ function ownHost({ external, port, tls }: Backend): string {
  * Caddy never resolves an outside host itself, and dials no address from the label: the node's name server leaves out the addresses that
  * would lead into the node or another stack. Such a host may have addresses of both families.
  */
-function upstreamsOf({ serviceId, external, port }: Backend, dialect: Dialect): object {
-  if (!external) return upstreamsNamed(serviceId, port, dialect)
-  return { ...upstreamsNamed(externalBackend(serviceId, port), port, dialect), versions: undefined }
+function upstreamsOf({ serviceId, external, port }: Backend): object {
+  if (!external) return upstreamsNamed(serviceId, port)
+  return { ...upstreamsNamed(externalBackend(serviceId, port), port), versions: undefined }
 }
 
-/** Tasks have only IPv4 addresses (see `backendAddress`), whatever their own networks have. Caddy 2.6 always asks for both families. */
-function upstreamsNamed(name: string, port: number, dialect: Dialect): object {
-  const versions = dialect === 'current' ? { ipv4: true, ipv6: false } : undefined
+/** Tasks have only IPv4 addresses (see `backendAddress`), whatever their own networks have. */
+function upstreamsNamed(name: string, port: number): object {
+  const versions = { ipv4: true, ipv6: false }
   return { source: 'a', name: `${name}${BACKEND_SUFFIX}.`, port: String(port), refresh: '100ms', versions }
 }
 

@@ -1,7 +1,7 @@
 // Finds the client's address and scheme behind a "front" (a CDN or load balancer). Later handlers read them from CLIENT and SCHEME.
 
 import type { ProxySettings } from '../../api/http/proxy-settings.ts'
-import { type CaddyRoute, type Dialect, whenMatches } from './caddy-routes.ts'
+import { type CaddyRoute, whenMatches } from './caddy-routes.ts'
 
 export const CLIENT = '{http.vars.client_ip}'
 export const SCHEME = '{http.vars.scheme}'
@@ -47,10 +47,9 @@ export function frontFields(
 }
 
 /** Routes that set CLIENT and SCHEME for a request. They must come before all routes that read these. */
-export function frontRoutes(settings: ProxySettings, dialect: Dialect): readonly CaddyRoute[] {
+export function frontRoutes(settings: ProxySettings): readonly CaddyRoute[] {
   const { trustedProxies: ranges } = settings
-  const client = dialect === '2.6' && { client_ip: '{http.request.remote.host}' }
-  const direct = { handle: [{ handler: 'vars', scheme: '{http.request.scheme}', ...client }] }
+  const direct = { handle: [{ handler: 'vars', scheme: '{http.request.scheme}' }] }
   if (ranges.length === 0) return [direct]
   const secure = [{ handler: 'vars', scheme: 'https' }]
   const routes = [
@@ -96,8 +95,8 @@ function clientIs(address: string): object {
  */
 export function ifFrontHasHttps(
   { trustedProxies }: ProxySettings,
-  routes: () => readonly CaddyRoute[],
+  routes: readonly CaddyRoute[],
 ): readonly CaddyRoute[] {
   if (trustedProxies.length === 0) return []
-  return [{ match: [{ vars: { scheme: ['https'] } }], handle: [{ handler: 'subroute', routes: routes() }] }]
+  return [{ match: [{ vars: { scheme: ['https'] } }], handle: [{ handler: 'subroute', routes }] }]
 }

@@ -5,19 +5,19 @@ import type { Backend, SiteRoute } from '../../api/http/site.ts'
 import { logAs } from './caddy-access-log.ts'
 import { type Forwarding, forward, hasCookieOf, plainStickyCookie } from './caddy-forward.ts'
 import { lateChanges } from './caddy-headers.ts'
-import type { CaddyRoute, Dialect } from './caddy-routes.ts'
+import type { CaddyRoute } from './caddy-routes.ts'
 import { stepRoutes } from './caddy-steps.ts'
 
-export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialect: Dialect): readonly CaddyRoute[] {
+export function routeHandlers({ url, steps, backend, canary }: SiteRoute): readonly CaddyRoute[] {
   // The main service and the canary must both be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.
   const main = { ...backend, sticky: backend.sticky ?? canary?.backend.sticky }
   const forwarding = { changes: lateChanges(steps), isLastServer: !steps.some(({ kind }) => kind === 'error-pages') }
   return [
     { handle: [logAs(backend, url)] },
-    ...steps.flatMap((step, index) => stepRoutes(step, index, dialect)),
+    ...steps.flatMap((step, index) => stepRoutes(step, index)),
     ...plainStickyCookie(main),
-    ...(canary ? canaryRoutes(main, canary, dialect, forwarding) : []),
-    { handle: forward(main, dialect, forwarding) },
+    ...(canary ? canaryRoutes(main, canary, forwarding) : []),
+    { handle: forward(main, forwarding) },
   ]
 }
 
@@ -28,7 +28,6 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute, dialec
 function canaryRoutes(
   main: Backend,
   { backend, percent }: NonNullable<SiteRoute['canary']>,
-  dialect: Dialect,
   forwarding: Forwarding,
 ): readonly CaddyRoute[] {
   const canary = { ...backend, sticky: main.sticky && STICKY_COOKIE }
@@ -43,7 +42,7 @@ function canaryRoutes(
     ...(main.sticky && percent < 100 ? byCookie : []),
     {
       match: [{ vars: { canary: ['yes'] } }],
-      handle: [logAs(backend), ...forward(canary, dialect, forwarding)],
+      handle: [logAs(backend), ...forward(canary, forwarding)],
     },
   ]
 }

@@ -87,7 +87,7 @@ export function namedRoutes({ chains }: Lookup): object {
 
 /** A fast path for a host whose only rule is of this kind: one regex recognises the entry and reads its values. */
 function shortCut(route: SiteRoute): CaddyRoute {
-  const { chain, parts } = chainOf(routeHandlers(route, 'current'))
+  const { chain, parts } = chainOf(routeHandlers(route))
   const pattern = `^${quoted(onlyEntryStart(chain))}${parts.pattern}$`
   return {
     match: [{ header_regexp: { [SCRATCH_HEADER]: { name: VALUES_REGEX, pattern } } }],

@@ -9,9 +9,6 @@ export interface CaddyRoute {
   readonly group?: string
 }
 
-/** The version of Caddy that a configuration is written for. 2.6 cannot keep WebSockets across a reload, nor send the PROXY protocol. */
-export type Dialect = 'current' | '2.6'
-
 export function answer(status: number, body: string, type = 'text/plain'): object {
   return {
     handler: 'static_response',

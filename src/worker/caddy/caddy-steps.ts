@@ -6,7 +6,7 @@ import { basicAuthRoutes } from './caddy-basic-auth.ts'
 import { SCHEME } from './caddy-front.ts'
 import { cookieRoutes, corsRoutes, headerRoutes, literal, setInRequest } from './caddy-headers.ts'
 import { errorPageRoutes, forwardAuthRoutes } from './caddy-peers.ts'
-import { answer, type CaddyRoute, type Dialect, page, redirect, whenMatches } from './caddy-routes.ts'
+import { answer, type CaddyRoute, page, redirect, whenMatches } from './caddy-routes.ts'
 
 /** Refuses paths with `..`. A back end may resolve them differently from the proxy, and serve a path that has another route. */
 export const NO_DOT_SEGMENTS: readonly CaddyRoute[] = whenMatches(
@@ -24,12 +24,12 @@ export const NO_DOT_SEGMENTS: readonly CaddyRoute[] = whenMatches(
 const SLASHES = String.raw`(?:/|%2f)(?:(?:\.|%2e)?(?:/|%2f))*`
 const SEGMENT = '(?:[^/%]|%[^2].|%2[^f])+'
 
-export function stepRoutes(step: Step, index: number, dialect: Dialect): readonly CaddyRoute[] {
+export function stepRoutes(step: Step, index: number): readonly CaddyRoute[] {
   switch (step.kind) {
     case 'allow':
       return [
         {
-          match: [{ not: [{ [dialect === '2.6' ? 'remote_ip' : 'client_ip']: { ranges: step.ranges } }] }],
+          match: [{ not: [{ client_ip: { ranges: step.ranges } }] }],
           handle: [answer(step.status ?? 403, 'Forbidden\n')],
         },
       ]

@@ -1,8 +1,10 @@
 // Loads a set of sites into one Caddy. A reload disturbs the clients of all routes, so sites are written to the table (table-files.ts).
-// Caddy reloads only if it lacks a chain (chains.ts), or if something outside the table has changed.
+// Caddy reloads only if it lacks a chain (chains.ts), or if something outside the table has changed. So the configuration, the chains and
+// the note must stay byte for byte those of 0.9.0: any difference would reload every Caddy in an upgrade, and again in a rollback.
 
 import type { Site } from '../../api/http/site.ts'
-import { errorCode } from '../../lib/errors.ts'
+import { PROXY_SERVICE } from '../../api/routes/route.ts'
+import { CodedError, errorCode } from '../../lib/errors.ts'
 import { otherNames } from '../proxy/certificate-names.ts'
 import type { ProxyContainer } from '../proxy/proxy-program.ts'
 import { put, TableFolder, textIn } from '../proxy/table-folder.ts'
@@ -20,6 +22,7 @@ export const SECRET_FILE = 'table-secret'
 const NOTE_FILE = 'loaded'
 /** How long unused files in the table's `links/` folder are kept. A request in progress may just have read an entry that refers to one. */
 const LINGER_MS = 60_000
+const NO_TABLE = `the proxy keeps its last ones, because an older swarmd has started it without a table: run "swarmctl service update --force ${PROXY_SERVICE}"`
 
 interface Loaded {
   /** a hash of the configuration without its chains; empty if it is unknown */
@@ -41,19 +44,19 @@ export class ProxyLoader implements ProxyDriver {
     this.#table = new TableFolder(folders.table, clock, (path) => (path.startsWith('links/') ? LINGER_MS : 0))
   }
 
-  async apply(sites: readonly Site[], { thumbprint, settings }: Frame, signal: AbortSignal): Promise<undefined> {
+  async apply(sites: readonly Site[], frame: Frame, signal: AbortSignal): Promise<undefined> {
+    const secret = textIn(this.#container.folders.own, SECRET_FILE)
+    if (secret === undefined) throw new CodedError('PROXY_REFUSED', NO_TABLE)
     this.#loaded ??= await this.#recall(signal)
-    const secret = textIn(this.#container.folders.own, SECRET_FILE)!
     const inTable = [...sites, ...otherNames(sites)]
     const tables = inTable.map((site) => this.#tableOf(site))
     const needed = distinct(tables.flatMap(({ chains }) => chains))
-    const configWith = (chains: readonly Chain[]): object =>
-      caddyConfig(inTable, thumbprint, 'current', { settings, lookup: { chains, secret } })
-    const frame = hashOf(JSON.stringify(configWith([])))
+    const configWith = (chains: readonly Chain[]): object => caddyConfig(inTable, frame, { chains, secret })
+    const hash = hashOf(JSON.stringify(configWith([])))
     const known = new Set(this.#loaded.chains.map(({ id }) => id))
-    if (frame !== this.#loaded.frame || needed.some(({ id }) => !known.has(id))) {
+    if (hash !== this.#loaded.frame || needed.some(({ id }) => !known.has(id))) {
       const chains = distinct([...this.#tableOf(COMMON_SITE).chains, ...this.#inUse, ...needed])
-      await this.#load({ frame, chains }, configWith(chains), signal)
+      await this.#load({ frame: hash, chains }, configWith(chains), signal)
     }
     this.#inUse = distinct([...this.#inUse, ...needed])
     await this.#table.write(new Map(tables.flatMap(({ files }) => [...files])))
@@ -67,7 +70,8 @@ export class ProxyLoader implements ProxyDriver {
 
   async #load(loaded: Loaded, config: object, signal: AbortSignal): Promise<void> {
     const { folders, sandbox, clock, log } = this.#container
-    const note = JSON.stringify(loaded)
+    // Without `form`, a worker of 0.9.0 would take this Caddy for one that cannot read the table.
+    const note = JSON.stringify({ form: 'table', ...loaded })
     const before = this.#loaded
     // Caddy's configuration is unknown until it answers: it may load the new one even if its answer is lost.
     this.#loaded = undefined
@@ -95,7 +99,7 @@ export class ProxyLoader implements ProxyDriver {
   }
 
   #tableOf(site: Site): TableFiles {
-    const table = this.#tables.get(site) ?? tableFiles(site, 'current')
+    const table = this.#tables.get(site) ?? tableFiles(site)
     this.#tables.set(site, table)
     return table
   }

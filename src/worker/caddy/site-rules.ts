@@ -3,14 +3,14 @@
 import type { Site, SiteRoute } from '../../api/http/site.ts'
 import { type RequestTest, routeTests, servedRoutes } from '../proxy/route-rules.ts'
 import { routeHandlers } from './caddy-handlers.ts'
-import { answer, type CaddyRoute, type Dialect, every, redirect } from './caddy-routes.ts'
+import { answer, type CaddyRoute, every, redirect } from './caddy-routes.ts'
 
 export interface Rule extends Pick<SiteRoute, 'path' | 'match'> {
   /** If these handlers send no response, the next rule gets the request. */
   readonly handlers: readonly CaddyRoute[]
 }
 
-export interface SiteRules {
+interface SiteRules {
   readonly rules: readonly Rule[]
   /** If true, requests with `..` in their path are refused (NO_DOT_SEGMENTS) before the rules run. */
   readonly refusesDots: boolean
@@ -19,12 +19,12 @@ export interface SiteRules {
 /** By kind of match, a suffix for Caddy's path matcher. A rule matches both its path as it is and its path with this suffix. */
 export const PATH_ENDS = { exact: '', prefix: '*', folder: '/*' } as const
 
-export function siteRules(site: Site, scheme: SiteRoute['scheme'], dialect: Dialect): SiteRules {
+export function siteRules(site: Site, scheme: SiteRoute['scheme']): SiteRules {
   const { routes: served, refusesDots } = servedRoutes(site, scheme)
   const rules = served.map((route): Rule => {
     const handlers =
       route.scheme === scheme
-        ? routeHandlers(route, dialect)
+        ? routeHandlers(route)
         : [{ handle: [redirect('https://{http.request.host}{http.request.uri}', true)] }]
     return { path: route.path, match: route.match, handlers: underConditions(route, handlers) }
   })

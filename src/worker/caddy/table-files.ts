@@ -14,7 +14,6 @@ import type { Site } from '../../api/http/site.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { answersChallenges } from '../proxy/route-rules.ts'
 import { hostKey } from '../proxy/table-folder.ts'
-import type { Dialect } from './caddy-routes.ts'
 import { type Chain, chainOf, hashOf } from './chains.ts'
 import { PATH_ENDS, type Rule, siteRules } from './site-rules.ts'
 
@@ -39,14 +38,14 @@ export const LINK_LEVELS: readonly number[] = [1, 2, 8]
 type Entry = Readonly<Partial<Record<(typeof ENTRY_FIELDS)[number] | 'values', string>>>
 
 /** How much of an entry one file or folder name holds. */
-export const NAME_LENGTH = 254
+const NAME_LENGTH = 254
 /**
  * A list of more rules than this is split by an extra entry that only tests a path prefix. From this length on, the extra entry saves more
  * lookups than it costs.
  */
 const SHORT_LIST = 6
 
-export function tableFiles(site: Site, dialect: Dialect): TableFiles {
+export function tableFiles(site: Site): TableFiles {
   const files = new Map<string, string>()
   const chains: Chain[] = []
 
@@ -83,7 +82,7 @@ export function tableFiles(site: Site, dialect: Dialect): TableFiles {
     files.set(`certificates/${hostKey(site.host)}`, `${site.certificate.certPem}\n${site.certificate.keyPem}`)
   if (answersChallenges(site)) files.set(`challenges/${site.host}`, '')
   for (const scheme of ['http', 'https'] as const) {
-    const { rules, refusesDots } = siteRules(site, scheme, dialect)
+    const { rules, refusesDots } = siteRules(site, scheme)
     const first = tree(
       rules.map((rule) => ({ ...rule, path: rule.path.toLowerCase() })),
       '',

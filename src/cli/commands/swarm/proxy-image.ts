@@ -24,7 +24,7 @@ export async function awaitProxyImage(context: Context, image: string): Promise<
 }
 
 /**
- * The leader chooses the image once the label is gone, and may keep Caddy for old nodes.
+ * The leader chooses the image once the label is gone, and may keep the former one for old nodes.
  * @throws {CliError} if the proxy does not work with the image
  */
 export async function awaitDefaultProxyImage(context: Context, former: string): Promise<void> {
