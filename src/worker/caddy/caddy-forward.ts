@@ -226,6 +226,21 @@ export function hasCookieOf(backend: Backend): object {
   return { header_regexp: { Cookie: { pattern: String.raw`\b\Q${cookieOf(backend)}\E=` } } }
 }
 
+/**
+ * Renames a sticky cookie without a service's id to the service's own, if the request lacks that one. No proxy sets such a cookie any more,
+ * but the chains of 0.9.0 have this route, and other chains would cost a reload (proxy-loader.ts).
+ */
+export function adoptSharedCookie(backend: Backend): readonly CaddyRoute[] {
+  if (backend.sticky !== STICKY_COOKIE) return []
+  const rename = { search_regexp: String.raw`\b${STICKY_COOKIE}=`, replace: `${cookieOf(backend)}=` }
+  return [
+    {
+      match: [{ not: [hasCookieOf(backend)] }],
+      handle: [{ handler: 'headers', request: { replace: { Cookie: [rename] } } }],
+    },
+  ]
+}
+
 /** Removes the attributes that Caddy adds to the sticky cookie since 2.11.3. `HttpOnly` would hide the cookie from an application's scripts. */
 export function plainStickyCookie({ sticky }: Backend): readonly CaddyRoute[] {
   if (!sticky) return []

@@ -3,7 +3,7 @@
 import { STICKY_COOKIE } from '../../api/http/route-labels.ts'
 import type { Backend, SiteRoute } from '../../api/http/site.ts'
 import { logAs } from './caddy-access-log.ts'
-import { type Forwarding, forward, hasCookieOf, plainStickyCookie } from './caddy-forward.ts'
+import { adoptSharedCookie, type Forwarding, forward, hasCookieOf, plainStickyCookie } from './caddy-forward.ts'
 import { lateChanges } from './caddy-headers.ts'
 import type { CaddyRoute } from './caddy-routes.ts'
 import { stepRoutes } from './caddy-steps.ts'
@@ -15,6 +15,7 @@ export function routeHandlers({ url, steps, backend, canary }: SiteRoute): reado
   return [
     { handle: [logAs(backend, url)] },
     ...steps.flatMap((step, index) => stepRoutes(step, index)),
+    ...adoptSharedCookie(main),
     ...plainStickyCookie(main),
     ...(canary ? canaryRoutes(main, canary, forwarding) : []),
     { handle: forward(main, forwarding) },
