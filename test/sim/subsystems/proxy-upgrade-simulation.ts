@@ -16,8 +16,8 @@ import type { RouteSimulationResult } from './route-simulation.ts'
 const OPERATIONS = 30
 const MAX_WORKERS = 4
 const SETTLE_MS = 60_000
-/** A trial, its rollback, and the same for the Caddy to which a cluster of old nodes returns. */
-const MAX_CHANGES_OF_IMAGE = 4
+/** After one command: new constraints, a trial and its rollback, and as many that the command before has left. */
+const MAX_CHANGES_OF_SPEC = 6
 const LABELS = [undefined, undefined, HAPROXY, 'haproxy:next', 'caddy:2.11.4', 'own:1']
 
 export async function simulateProxyUpgrade(options: {
@@ -36,7 +36,7 @@ export async function simulateProxyUpgrade(options: {
     options.onTrace?.(line)
   }
   let failure: ClusterViolation | undefined
-  let changesOfImage = 0
+  let changesOfSpec = 0
   const check = (holds: boolean, ...violation: ConstructorParameters<typeof ClusterViolation>): void => {
     if (!holds) failure ??= new ClusterViolation(...violation)
   }
@@ -52,7 +52,7 @@ export async function simulateProxyUpgrade(options: {
     'an old worker joins': () =>
       workers.length < MAX_WORKERS && world.joinOld(`n${workers.push(`n${workers.length + 2}`) + 1}`),
     'the fate of HAProxy changes': (id) => {
-      const [where, fault] = [pick([id, 'n1', undefined]), pick([undefined, 'missing', 'broken'] as const)]
+      const [where, fault] = [pick([id, 'n1', undefined]), pick([undefined, 'missing', 'broken', 'broken'] as const)]
       trace(`  ${fault ?? 'works'} on ${where ?? 'all nodes'}`)
       world.haproxyFault = ({ nodeId }) => ((where ?? nodeId) === nodeId ? fault : undefined)
     },
@@ -66,12 +66,16 @@ export async function simulateProxyUpgrade(options: {
     },
   }
 
+  // Old workers that keep coming would hide the trials, so half of the seeds have none of them.
+  const leftOut = pick<readonly string[]>([[], ['set back', 'an old worker joins']])
+  const names = Object.keys(commands).filter((name) => !leftOut.includes(name))
   await world.addRoute()
+  await commands['the fate of HAProxy changes']!('n2')
   store.subscribe((changes) => {
     for (const { old, next } of changes.map((event) => objectsOf(event, 'service'))) {
-      if (!old || !next || imageOf(old.spec) === imageOf(next.spec)) continue
+      if (!old || !next || old.specVersion === next.specVersion) continue
       trace(`  the image is ${imageOf(next.spec)}`)
-      check(++changesOfImage <= MAX_CHANGES_OF_IMAGE, 'a failed proxy is not tried again', 'the image keeps changing')
+      check(++changesOfSpec <= MAX_CHANGES_OF_SPEC, 'a failed proxy is not tried again', 'the spec keeps changing')
     }
     // Nothing happens to n1, the manager.
     check('n1' in world.images, 'a change of the proxy leaves no gap', 'n1 has no proxy')
@@ -81,9 +85,9 @@ export async function simulateProxyUpgrade(options: {
     check(suits || !mayRollBack, 'an old node has only a proxy that it can run', `level 17 has ${Image}`)
   })
   for (let left = OPERATIONS; left > 0 && !failure; left--) {
-    const [name, id] = [pick(Object.keys(commands)), pick(workers)]
+    const [name, id] = [pick(names), pick(workers)]
     trace(`${name} (${id})`)
-    changesOfImage = 0
+    changesOfSpec = 0
     await commands[name]!(id)
     const pauseMs = pick([0, 10, 500, SETTLE_MS])
     await clock.advance(pauseMs)
@@ -95,11 +99,11 @@ export async function simulateProxyUpgrade(options: {
   world.haproxyFault = () => undefined
   for (const id of workers)
     for (const name of ['upgrade', 'activate', 'bring back', 'the level rises']) {
-      changesOfImage = 0
+      changesOfSpec = 0
       await commands[name]!(id)
     }
   await world.settle()
-  changesOfImage = 0
+  changesOfSpec = 0
   await world.setLabel(PROXY.image.label, undefined)
   await world.settle()
   if (world.proxy.updateStatus?.State?.endsWith('paused')) await cluster.force(world.proxy.id)
