@@ -452,6 +452,4 @@ export interface ProxyReport {
   readonly Problem: string
   /** the version of HAProxy, such as 3.2.31; undefined for the kept Caddy */
   readonly HAProxy?: string
-  /** only for the kept Caddy: the version of Go that it was built with, such as 1.26.0; undefined if it has not told it */
-  readonly GoVersion?: string
 }

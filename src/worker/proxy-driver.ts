@@ -10,7 +10,7 @@ export interface Frame {
   readonly settings: ProxySettings
 }
 
-export type ProxyVersion = Pick<ProxyReport, 'HAProxy' | 'GoVersion'>
+export type ProxyVersion = Pick<ProxyReport, 'HAProxy'>
 
 /** Drives one running proxy. A new swarmd makes a new driver for a proxy that an earlier one has loaded. */
 export interface ProxyDriver {

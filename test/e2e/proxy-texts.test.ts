@@ -13,7 +13,7 @@ import { own } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { type Asked, ask, realProxy } from '../support/real-proxy.ts'
 import { TASK_PORT } from '../support/recording-tasks.ts'
-import { quickOrFull } from '../support/soak.ts'
+import { quickOrFull, soakTest } from '../support/soak.ts'
 
 enterOwnNetwork()
 t.setTimeout(600_000)
@@ -143,6 +143,12 @@ t.test('a long URL costs a usual expression no error, and no expression the prox
     t.equal(await statusOf(regex, 'a'.repeat(60_000)), 200, regex)
   t.equal(await statusOf(String.raw`a([a-z]+)\.php`, 'a'.repeat(60_000)), 500)
   t.equal(await statusOf(String.raw`([a-z]+)\.php`, 'ab.php'), 308)
+})
+
+soakTest('a request that meets many slow expressions does not end the proxy', async (t) => {
+  const slow = Array.from({ length: 900 }, (_, at) => routeOf({ when: [{ kind: 'path', regex: `a(a*)[b-z]${at}` }] }))
+  await load([siteOf('a.test', [...slow, routeOf({})])])
+  t.has(await ask(`http://a.test/${'a'.repeat(1_200)}`), { status: 200 })
 })
 
 t.test('a request that may take a shortcut gets what the script would decide', async (t) => {

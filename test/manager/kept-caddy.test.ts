@@ -166,7 +166,7 @@ t.test('a label keeps its image, and the reports tell whether that is a Caddy', 
   t.same([ids(), hints()], [before, []])
   await report({ HAProxy: '3.2.31' })
   t.same(hints(), [])
-  await report({ GoVersion: '1.26.0', ...{ HasAllSteps: true } })
+  await report({ Problem: '', ...{ GoVersion: '1.26.0', HasAllSteps: true } })
   t.match(hints(), [{ Summary: 'keeps the proxy on Caddy (own:1)' }])
   world.haproxyFault = () => 'missing'
   await after(world.setLabel(IMAGE, HAPROXY))

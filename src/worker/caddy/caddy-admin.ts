@@ -19,12 +19,6 @@ export async function loadedId(folders: ProxyFolders, signal: AbortSignal): Prom
   return (await ask(folders, { method: 'GET', path: '/config/@id' }, signal)).replaceAll('"', '')
 }
 
-/** The version of Go that Caddy was built with; undefined if its metrics lack it. @throws like `loadConfig` */
-export async function goVersion(folders: ProxyFolders, signal: AbortSignal): Promise<string | undefined> {
-  const metrics = await ask(folders, { method: 'GET', path: '/metrics' }, signal)
-  return /^go_info\{version="go(\d{1,3}(?:\.\d{1,3}){1,2})/m.exec(metrics)?.[1]
-}
-
 async function ask({ sockets }: ProxyFolders, question: Omit<Question, 'host'>, signal: AbortSignal): Promise<string> {
   const { status, text } = await exchange(join(sockets, ADMIN_SOCKET), { ...question, host: '127.0.0.1' }, signal)
   if (status !== 200) throw new CodedError('PROXY_REFUSED', text.slice(-MAX_ERROR))

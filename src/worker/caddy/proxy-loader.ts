@@ -9,7 +9,7 @@ import { otherNames } from '../proxy/certificate-names.ts'
 import type { ProxyContainer } from '../proxy/proxy-program.ts'
 import { put, TableFolder, textIn } from '../proxy/table-folder.ts'
 import type { Frame, ProxyDriver, ProxyVersion } from '../proxy-driver.ts'
-import { goVersion, loadConfig, loadedId } from './caddy-admin.ts'
+import { loadConfig, loadedId } from './caddy-admin.ts'
 import { caddyConfig } from './caddy-config.ts'
 import { type Chain, hashOf } from './chains.ts'
 import { COMMON_SITE } from './common-site.ts'
@@ -63,9 +63,8 @@ export class ProxyLoader implements ProxyDriver {
     this.#inUse = needed
   }
 
-  async version(signal: AbortSignal): Promise<ProxyVersion> {
-    const GoVersion = await goVersion(this.#container.folders, signal)
-    return GoVersion ? { GoVersion } : {}
+  async version(): Promise<ProxyVersion> {
+    return {}
   }
 
   async #load(loaded: Loaded, config: object, signal: AbortSignal): Promise<void> {

@@ -147,8 +147,7 @@ export class ProxyKeeper {
     if (!this.#isWhole || state.revision === revision) return
     try {
       const refused = await state.access?.apply(withProbeSites(sites), frame, signal)
-      // The version is only for a hint, so a proxy that does not tell it still serves.
-      state.version ??= await state.access?.version(signal).catch(() => undefined)
+      state.version ??= await state.access?.version(signal)
       state.problem = refused ?? ''
       state.thumbprint = frame.thumbprint
       state.revision = revision

@@ -2,7 +2,13 @@
 
 local regexes = {}
 
+-- A request may meet a thousand expressions, which together could take longer than HAProxy lets a thread work.
+local MATCHES_IN_A_ROW = 16
+local match_count = 0
+
 local function groups(regex, pattern, text)
+  match_count = match_count + 1
+  if match_count % MATCHES_IN_A_ROW == 0 then core.yield() end
   regex.compiled = regex.compiled or {}
   if not regex.compiled[pattern] then
     local is_valid, compiled = Regex.new(pattern, true)
@@ -26,9 +32,9 @@ function regexes.replace(step, text)
     if not match then break end
     -- Go ignores an empty match right after another one.
     if not (follows_match and match == '' and before == '') then
-      parts[#parts + 1] = before .. step.to:gsub('%$(%d)', function(group)
-        return groups(regex, regex.groups[group], rest)[4] or ''
-      end)
+      local values = {}
+      for group, pattern in pairs(regex.groups or {}) do values['$' .. group] = groups(regex, pattern, rest)[4] or '' end
+      parts[#parts + 1] = before .. step.to:gsub('%$%d', values)
     end
     regex, rest, follows_match = step.later, rest:sub(#before + #match + 1), match ~= ''
     if rest == '' then break end
