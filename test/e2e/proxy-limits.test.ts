@@ -1,9 +1,12 @@
 // What the real HAProxy refuses: requests over a limit, bodies that are too large, and wrong passwords.
+// Needs: gtlsclient
 
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { request, type ServerResponse } from 'node:http'
 import { connect } from 'node:http2'
+import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { ANN } from '../support/htpasswd.ts'
@@ -88,6 +91,18 @@ quickTest('a body without a length is cut off at the limit, over HTTP/1.1 and HT
   }
   for (const send of [chunked, streamed]) t.same([await send(1_000), await send(1_001)], [200, 413])
   t.notOk(tasks.received.some(({ body }) => body.length > 1_000))
+})
+
+quickTest('the limit of a body holds over HTTP/3', async (t) => {
+  await serve({ web: own('a.test', { 'max-body': '1m' }) })
+  tasks.addresses.set('a.test', ['127.0.0.1'])
+  const upload = (size: number): Promise<string> => {
+    writeFileSync('/run/body', Buffer.alloc(size))
+    const options = ['--no-quic-dump', '--no-http-dump', '--exit-on-all-streams-close', '-m', 'POST', '-d', '/run/body']
+    return text(spawn('gtlsclient', [...options, 'a.test', '443', 'https://a.test/']).stderr)
+  }
+  t.match(await upload(100_000), '[:status: 200]')
+  t.match(await upload(1_100_000), '[:status: 413]')
 })
 
 quickTest('a password counts only for the hash that it has matched, and bcrypt needs no swarmd', async (t) => {

@@ -38,7 +38,9 @@ const IS_SHORT = found('shortcut')
 const KEY = `%[thread] %[str(table),map_str(${PROGRAM_FOLDER}/${VERSION_MAP})] %[ssl_fc] %[req.fhdr(host)]\\n%[path,lower]`
 
 /** They leave `txn.shortcut` unset if the script must decide. An old process is not told of a new table. */
-export const SHORTCUT_REQUEST = `http-request set-var(txn.size) req.body_size
+export const SHORTCUT_REQUEST = `http-request set-var(txn.size) int(0)
+  # req.body_size has only what has arrived over HTTP/3.
+  http-request set-var(txn.size) req.hdr_val(content-length)
   acl bodiless method GET HEAD
   acl whole req.body_len,sub(txn.size) ge 0
   acl plain pathq -m reg '${PLAIN_URI}'

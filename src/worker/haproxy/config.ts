@@ -84,7 +84,9 @@ const GLOBAL = `global
   # Nearly all clients resume a session by its ticket, and no pattern is slow enough for a cache.
   tune.ssl.cachesize 1000
   tune.pattern.cache-size 0
+  # A browser fails the requests that still wait for a stream when a process stops.
   tune.h2.fe.max-concurrent-streams 250
+  tune.quic.frontend.max-streams-bidi 250
   tune.h2.fe.glitches-threshold 1000
   tune.quic.frontend.glitches-threshold 1000
   # Otherwise the kernel takes megabytes for a slow client at once, and its task sees a download that pauses.

@@ -66,7 +66,7 @@ end
 local function body_of(request)
   local f, has = request.txn.f, request.names.has
   if has['content-length'] then
-    local length = f:req_body_size()
+    local length = request.txn:get_var('txn.size')
     return length > 0, f:req_body_len() >= length
   end
   local is_open = has['transfer-encoding'] or not SAFE[request.method] and request.version:byte() > 49
@@ -132,7 +132,7 @@ function forward.relay(request)
   request.method, request.host, request.uri = txn.f:method(), txn.f:req_fhdr('host') or '', txn.f:pathq() or ''
   txn:set_var('txn.route', target.logged or '')
   txn:set_var('txn.request', request.method .. ' ' .. request.host .. request.uri)
-  request.is_repeatable = SAFE[request.method] and txn.f:req_body_size() == 0
+  request.is_repeatable = SAFE[request.method] and (txn.f:req_hdr_val('content-length') or 0) == 0
   local phase = target.phase
   if phase == 'lost' then
     txn:set_var('txn.address', target.address)

@@ -87,7 +87,7 @@ local KINDS = {
   ['max-body'] = function(request, step)
     local txn = request.txn
     if request.names.has['content-length'] then
-      return txn.f:req_body_size() > step.sizeBytes and answers.text(413, 'Content Too Large') or nil
+      return txn:get_var('txn.size') > step.sizeBytes and answers.text(413, 'Content Too Large') or nil
     end
     request.counts_body = math.min(step.sizeBytes, request.counts_body or math.maxinteger)
     txn:set_var('txn.max_body', request.counts_body)
