@@ -39,7 +39,7 @@ t.test('all replicas, readers and commands share the folder, also after a move',
   })
   const said = await shop.type(UP)
   t.match(said, `stays in the folder ${shop.folder}/uploads, on n1`)
-  t.notMatch(said, /does not exist|Filling|lacks changes|is not used/)
+  t.notMatch(said, /does not exist|Filling|lacks changes|is not used|It moves if/)
   await shop.type('swarmctl service scale shop_web=3 shop_cdn=3')
   t.equal(`${await nodesOf(shop, 'shop_web')} ${await nodesOf(shop, 'shop_cdn')}`, 'n1 n1 n1 n1 n1 n1')
   await shop.type(`swarmctl compose exec -T web sh -c 'echo b >/uploads/public/b; echo key >/acme.json'`)

@@ -83,7 +83,9 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
     const { Path, NodeID } = path.folder
     const nodeId = folderRecord(stack, Path, volumes)?.NodeID ?? NodeID
     const measured = [...contents.filter((one) => one.Path === Path), ...volumes.filter(({ Name }) => Name === Path)]
-    return `stays in the folder ${printable(Path)}${placesText(measured.filter((one) => one.NodeID === nodeId).slice(0, 1))}`
+    const SizeBytes = measured.find(({ NodeID: id }) => id === nodeId)?.SizeBytes ?? -1
+    const places = hostnames(nodes.filter(({ ID }) => ID === nodeId)).map((Node) => ({ Node, SizeBytes }))
+    return `stays in the folder ${printable(Path)}${placesText(places)}`
   }
   if (!volume) {
     if (found === 'nothing') return 'an empty folder'

@@ -21,6 +21,7 @@ import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { hasChanges } from '../stack/plan-text.ts'
 import { hostTies } from './host-ties.ts'
 import type { ComposeContainer } from './installation.ts'
+import type { MountedPath } from './project-paths.ts'
 import { hostPortNode } from './taken-ports.ts'
 
 /** The entries of `expose`, for every service of the project, by its name in the cluster. */
@@ -34,6 +35,7 @@ export interface Move {
   }
   readonly nodes: readonly NodeJson[]
   readonly movedIn: MovedIn
+  readonly paths?: readonly Pick<MountedPath, 'folder'>[]
 }
 
 const EXPOSE = SERVICE.expose.label
@@ -107,7 +109,11 @@ export function movedWarnings(desired: DesiredStack, plan: StackPlan, move: Move
 }
 
 function pinAdvice(spec: ServiceSpec, all: readonly ServiceSpec[], move: Move): readonly string[] {
-  const isPlaced = spec.TaskTemplate?.Placement?.Constraints?.length || networkOwnerName(spec.Labels)
+  // Such a service goes where its folder goes, and nowhere else.
+  const followsFolder = spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source }) =>
+    move.paths?.some(({ folder }) => folder && folder.Path === Source),
+  )
+  const isPlaced = spec.TaskTemplate?.Placement?.Constraints?.length || networkOwnerName(spec.Labels) || followsFolder
   const preferred = formerNodeName(spec.Labels)
   const node = printable(preferred ?? composeNode(spec, move))
   const ties = hostTies(spec, all).filter(({ isCommon }) => node !== '' || !isCommon)
