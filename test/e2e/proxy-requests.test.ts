@@ -310,7 +310,9 @@ quickTest('scripts can read the sticky cookie, and the cookies of a task keep th
 })
 
 quickTest('a task gets a path that strict servers take, and over h2c its own scheme and authority', async (t) => {
-  const server = createHttp2Server(({ headers }, response) => response.end(`${headers[':scheme']} ${headers[':authority']}`))
+  const server = createHttp2Server(({ headers }, response) =>
+    response.end(`${headers[':scheme']} ${headers[':authority']}`),
+  )
   await once(server.listen(TASK_PORT, tasks.newAddress('h2c')), 'listening')
   t.teardown(() => void server.close())
   await serve({ web: routed('a.test'), h2c: routed('b.test', { protocol: 'h2c' }) })

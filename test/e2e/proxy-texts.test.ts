@@ -136,7 +136,9 @@ t.test('an expression that takes too many steps lets no request past its guard',
 
 t.test('a long URL costs a usual expression no error, and no expression the proxy', async (t) => {
   const statusOf = async (regex: string, path: string): Promise<number> => {
-    await load([siteOf('a.test', [routeOf({ steps: [{ kind: 'redirect-regex', regex, to: '/$1', permanent: true }] })])])
+    await load([
+      siteOf('a.test', [routeOf({ steps: [{ kind: 'redirect-regex', regex, to: '/$1', permanent: true }] })]),
+    ])
     return (await ask(`http://a.test/${path}`)).status
   }
   for (const regex of [String.raw`([a-z]+)\.php`, '(.*)/old/(.*)', '([^?]*)/old'])

@@ -69,7 +69,8 @@ end
 
 function peers.ask(request, peer, uri, headers)
   local sni = peer.tlsName == '' and routes.bare_host(request) or peer.tlsName
-  local order = forward.order_text(setmetatable({ phase = 'first', sni = sni }, { __index = peer }))
+  local own = { phase = 'first', sni = sni, logged = request.rule.backend.logged }
+  local order = forward.order_text(setmetatable(own, { __index = peer }))
   local VERSION_2, TCP_4, ORDER_FIELD = 0x21, 0x11, 0xE0
   local fields = ('\0'):rep(12) .. ('>Bs2'):pack(ORDER_FIELD, order)
   return peers.exchange('relay.sock', '\r\n\r\n\0\r\nQUIT\n' .. ('>BBs2'):pack(VERSION_2, TCP_4, fields), uri, headers)

@@ -160,7 +160,8 @@ function requests.read(request)
   request.scheme = request.is_secure and 'https' or 'http'
   request.client = f:src() or UNKNOWN
   if request.client == UNKNOWN and f:so_name() == 'probe' then txn:set_loglevel(-1) end
-  if not names or not (names.has.host or request.version == '1.0') or uri:find('[%c #]') or request.method == 'CONNECT' then return answers.bad_request() end
+  if not names or not (names.has.host or request.version == '1.0') then return answers.bad_request() end
+  if uri:find('[%c #]') or request.method == 'CONNECT' then return answers.bad_request() end
   if uri == '' and request.method == 'OPTIONS' then return { status = 200, body = '', headers = {} } end
   if uri:byte() ~= 47 then return answers.bad_request() end
   if request.path:find('%', 1, true) and request.path:gsub('%%%x%x', ''):find('%', 1, true) then return answers.bad_request() end
