@@ -25,11 +25,11 @@ export function transportOf({
   return { id: digestOf(JSON.stringify(facts)), ...facts }
 }
 
-/** Every proxy has these from its start, because they cost next to nothing. */
+/** Every proxy has these from its start, so that nearly no route needs a reload. */
 export const USUAL_TRANSPORTS: readonly Transport[] = [
   transportOf({}),
   transportOf({ protocol: 'h2c' }),
-  transportOf({ tls: { name: '', verifies: false } }),
+  ...[true, false].map((verifies) => transportOf({ tls: { name: '', verifies } })),
 ]
 
 export function digestOf(text: string): string {
