@@ -201,7 +201,7 @@ function siteOf(t: Test, context: Context, movedIn: MovedIn, flags = NO_FLAGS): 
     change,
     movedIn,
     installation: UNREAD_INSTALLATION,
-    nodes: [{ ID: 'n1' } as NodeJson],
+    nodes: [{ ID: 'n1', Description: { Hostname: 'n1' } } as NodeJson],
     mayLook: true,
   }
 }
