@@ -102,10 +102,7 @@ export async function withSettledWrites(
     `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`,
   )
   const isEdited = (mount: KeptMount): boolean => bringsNewPack(site, mount)
-  if (written.SilentNodes.length > 0 && mounts.some(isEdited))
-    context.stderr.write(
-      `${printable(written.SilentNodes.join(', '))} did not say which mounted files its tasks have changed. Those stay as they are, and the next up asks\n`,
-    )
+  const hasSilence = written.SilentNodes.length > 0
   const refusals = newData.flatMap((path) => droppedText(site, path, written.Files) ?? [])
   const choices = new Map<KeptMount, WriteChoice | undefined>()
   for (const mount of mounts) {
@@ -114,19 +111,42 @@ export async function withSettledWrites(
     const keeps = flags.list('use-volume').some((volume) => writerOf(volume)?.serviceName === mount.spec.Name)
     const conflicts = conflictsOf(desired, mount, written.Files, sends)
     const earlier = isEdited(mount) ? undefined : writeChoices(mount.spec.Labels).get(mount.path)
-    const choice = conflicts.length === 0 ? earlier : sends ? 'send' : keeps ? 'keep' : earlier
+    const unread = isEdited(mount) ? unreadVolume(site, written, mount.spec) : undefined
+    // A node carries out a choice by itself, so one needs no answer.
+    const mayConflict = conflicts.length > 0 || unread !== undefined || (hasSilence && sends)
+    const choice = !mayConflict ? earlier : sends ? 'send' : keeps ? 'keep' : earlier
     if (conflicts.length > 0 && !choice) refusals.push(conflictText(mount, conflicts))
-    if (sends && conflicts.length === 0 && !isEdited(mount))
+    else if (unread && !choice) refusals.push(unreadText(mount, unread))
+    if (sends && !mayConflict && !isEdited(mount))
       context.stderr.write(`--send: ${printable(name)} has no edits, so ${mount.spec.Name} keeps what it has written\n`)
     choices.set(mount, choice)
   }
   refuseAll(refusals)
+  if (hasSilence) context.stderr.write(`${silenceText(written, [...choices.values()])}\n`)
   return withSpecs(desired, (spec) => {
     const own = [...choices]
       .filter(([mount]) => mount.spec === spec)
       .map(([{ path }, choice]) => [path, choice] as const)
     return withChoices(spec, new Map([...writeChoices(spec.Labels), ...own]))
   })
+}
+
+/** A volume with written files of the service, whose node has not listed them. */
+function unreadVolume(
+  { volumes }: WrittenSite,
+  { SilentNodes }: WrittenFilesJson,
+  spec: ServiceSpec,
+): VolumeJson | undefined {
+  return volumes.find(({ Name, Node }) => SilentNodes.includes(Node) && writerOf(Name)?.serviceName === spec.Name)
+}
+
+/** Also without a new edit, because a written file may still hide an earlier one. */
+function silenceText({ SilentNodes }: WrittenFilesJson, choices: readonly (WriteChoice | undefined)[]): string {
+  const result =
+    choices.length > 0 && choices.every((choice) => choice === 'send')
+      ? "Where the project has edited one too, the project's version replaces it"
+      : 'Those stay as they are, so an edit of one does not arrive without --send. The next up asks again'
+  return `WARNING: ${printable(SilentNodes.join(', '))} did not say which mounted files its tasks have changed. ${result}`
 }
 
 /** A path that becomes data starts with the project's files, not with those that a replica has changed. */
@@ -195,8 +215,25 @@ function conflictsOf(
 function conflictText({ spec, mounted: { name } }: KeptMount, conflicts: readonly WrittenFile[]): string {
   const files = new Set(conflicts.map(({ Path }) => (Path === '' ? name : `${name}/${Path}`)))
   const [volume = ''] = conflicts.map(({ Volume }) => Volume).sort(compareText)
+  const named = someOf([...files].sort(compareText), NAMED_FILES)
+  return choiceText(
+    `${spec.Name} has changed ${named} while it ran, and the project now brings another version.`,
+    name,
+    volume,
+  )
+}
+
+function unreadText({ spec, mounted: { name } }: KeptMount, { Name, Node }: VolumeJson): string {
+  return choiceText(
+    `${Node} did not say which files ${spec.Name} has changed, so the edits of ${name} might not arrive. Try again when it answers, or choose now.`,
+    name,
+    Name,
+  )
+}
+
+function choiceText(cause: string, name: string, volume: string): string {
   return [
-    `${spec.Name} has changed ${someOf([...files].sort(compareText), NAMED_FILES)} while it ran, and the project now brings another version.`,
+    cause,
     `To replace what it has written with the project's version, run: ${upCommandText(['--send', name], [])}`,
     `To continue with what it has written, run: ${upCommandText(['--use-volume', volume], [])}`,
   ]
