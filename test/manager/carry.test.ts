@@ -173,7 +173,11 @@ t.test('a side that was never created is refused with a way out, which renames n
   )
   await request(c, removeService(controlOf(c), 'db'))
   await c.clock.advance(30_000)
-  t.same(await ask(TO_VOLUME), [])
+  await t.rejects(ask(TO_VOLUME), /does not exist on node n1: bring it back, or create it empty/, 'at the move')
+  const folder = { Name: './pg', Path: '/srv/pg', RealPath: '/srv/pg', NodeID: 'n1', FolderID: '' }
+  const Folders = [{ ...folder, IsFile: false, IsReadOnly: false, IsLocking: false, IsInVolume: false }]
+  await request(c, noteMovedIn(controlOf(c), 'shop', { Folders }))
+  t.same(await ask(TO_VOLUME), [], 'after down')
   await t.rejects(ask(TO_FOLDER), /does not exist on node n1: .* --leave-volume shop_dir-pg/)
   await ask({ ...TO_FOLDER, LeavesVolume: true })
   t.notOk(c.store.volumeAt('n1', '/srv/pg')!.hadContents)

@@ -39,7 +39,7 @@ export async function planCarries(
   const plans: CarryPlanJson[] = []
   for (const place of placesOf(context.view, stack, request)) {
     const { carry, nodeId, volume, users } = place
-    const { sizeBytes, replaces, hasChanged, fixed, busy } = await checkSides(context, place)
+    const { sizeBytes, replaces, hasChanged, fixed, busy } = await checkSides(context, stack, place)
     const isAway = volume !== undefined && volume.nodeId !== nodeId && !carry.LeavesVolume
     plans.push({
       ...{
@@ -77,7 +77,7 @@ export async function carryData(
   const places = placesOf(view, stack, request)
   for (const place of places) {
     requireUnused(view, place, startIndex)
-    checked.set(place.carry, await checkSides(context, place))
+    checked.set(place.carry, await checkSides(context, stack, place))
   }
   // Without an entry, the next `up` would take the volume of an interrupted carry for the valid side.
   await propose(context, (now, at) => {
@@ -183,7 +183,11 @@ function sidesOf({ carry, volume }: CarryPlace): CarrySides {
 }
 
 /** The node's answer is not trusted. */
-async function checkSides({ view, commands, signal }: MaintenanceContext, place: CarryPlace): Promise<CheckedSides> {
+async function checkSides(
+  { view, commands, signal }: MaintenanceContext,
+  stack: string,
+  place: CarryPlace,
+): Promise<CheckedSides> {
   const { carry, nodeId, volume, users } = place
   const node = nodeName(view, nodeId)
   const seenMs = parseTime(volume?.source?.SeenAt ?? '') || 0
@@ -195,10 +199,17 @@ async function checkSides({ view, commands, signal }: MaintenanceContext, place:
     {}) as CheckedSides
   checkFolders([entryOf(carry, String(realPath))])
   // After `down`, a deleted folder starts empty, as under Compose.
-  if (carry.IsToVolume && !hasFolder && !volume && users.length > 0)
+  const lacksData = carry.IsToVolume && !hasFolder && !volume
+  if (lacksData && users.length > 0)
     throw carryRefusal(
       carry,
       `${carry.Path} does not exist on node ${node}: bring it back, or run ${inlineCommand('down')} first to start with an empty volume`,
+    )
+  // At the move, Compose's containers still have the folder, so it may only be away.
+  if (lacksData && !foldersOfStack(view, stack).some(({ Name }) => Name === carry.Name))
+    throw carryRefusal(
+      carry,
+      `${carry.Path} does not exist on node ${node}: bring it back, or create it empty to start with an empty volume`,
     )
   if (!carry.IsToVolume && copies(place) && volume?.nodeId === nodeId && !hasVolume)
     throw carryRefusal(
