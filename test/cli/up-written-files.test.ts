@@ -4,7 +4,8 @@ import t from 'tap'
 import type { WrittenFilesJson } from '../../src/api/mounts/written-files.ts'
 import type { Context } from '../../src/cli/command.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
-import { type WrittenSite, withSettledWrites } from '../../src/cli/commands/up/written-files.ts'
+import { lateWriteWarnings } from '../../src/cli/commands/up/late-writes.ts'
+import { type WrittenSite, withDeployedChoices, withSettledWrites } from '../../src/cli/commands/up/written-files.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
 
 const LABEL = 'io.swarmctl.written-files'
@@ -42,4 +43,18 @@ t.test('a node that does not list its written files hides no edit', async (t) =>
   const sent = await up(siteOf({ send: ['./conf'] }))
   t.equal(sent.label, '{"/conf":"send"}')
   t.notMatch(sent.said, 'has no edits')
+})
+
+t.test('a write that has missed the new data is named until the user leaves it', async (t) => {
+  const { context } = daemon({ Files: [{ Volume: VOLUME, Target: '/conf', Path: 'b', Agreed: [] }], SilentNodes: [] })
+  const up = async (over: object, leaving: readonly string[] = []) => {
+    const site = siteOf({}, { paths: [{ ...PATH, kind: 'data' }], ...over })
+    const desired = withDeployedChoices('shop', DESIRED, site.paths, site.current, leaving)
+    return { spec: desired.services[0]!.Spec, warnings: await lateWriteWarnings(context, desired, site) }
+  }
+  const named = { warnings: [/shop_app has changed \/conf\/b .* --leave-volume shop_app.written.1$/] }
+  t.match(await up({ volumes: [], current: [{ ...SPEC, Labels: { [LABEL]: '{}' } }] }), named, 'the first write')
+  t.match(await up({}), named, 'a later up')
+  const { spec, warnings } = await up({}, [VOLUME])
+  t.same([warnings, (await up({ current: [spec] })).warnings], [[], []])
 })

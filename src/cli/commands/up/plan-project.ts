@@ -215,7 +215,7 @@ export async function planProject(
     complete: (desired) => {
       const placed = onNode(withDeployedImages(desired, builds.unbuilt, current), node.pin)
       const packed = withProjectFiles(
-        withDeployedChoices(stack, placed, paths, current),
+        withDeployedChoices(stack, placed, paths, current, flags.list('leave-volume')),
         { stack, root: settings.directory },
         travellingMounts(stack, loaded.paths),
       )

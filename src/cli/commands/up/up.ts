@@ -31,6 +31,7 @@ import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { planGuard } from './guard-plan.ts'
 import { historyOf, type ImageFate, imageFate, withSiblingImages } from './kept-images.ts'
+import { lateWriteWarnings } from './late-writes.ts'
 import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
 import { movedWarnings, withMovedLabels } from './moved-labels.ts'
@@ -168,6 +169,7 @@ async function deploy(
       last.push(leftDataText(left, change, planned.isAdmin && (await noteLeftData(client, left))))
   }
   await deployPrepared(context, flags, { ...prepared, sendImages }, { ...releaseFlags(flags), last })
+  if (!finish) last.push(...(await lateWriteWarnings(context, prepared.desired, change)))
   return prepared
 }
 

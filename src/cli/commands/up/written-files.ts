@@ -48,7 +48,7 @@ interface KeptMount extends PackedMount {
   readonly mounted: MountedPath
 }
 
-const NAMED_FILES = 5
+export const NAMED_FILES = 5
 
 /** Says of each writable path with files what becomes of changes to it. A cluster of 0.9.0 keeps none, and knows no label for that. */
 export async function withWriteFates(
@@ -61,12 +61,16 @@ export async function withWriteFates(
   return paths.map((path) => (isWritable(path) ? { ...path, writes: path.isChosen ? 'dropped' : 'kept' } : path))
 }
 
-/** Labels the mounts whose changes are dropped. An earlier choice stays, because a task may not have carried it out yet. */
+/**
+ * Labels the mounts whose changes are dropped. An earlier choice stays, because a task may not have carried it out yet.
+ * @param leaving the volumes that the user gives up. For a path that has become data, the label remembers that.
+ */
 export function withDeployedChoices(
   stack: string,
   desired: DesiredStack,
   paths: readonly MountedPath[],
   current: readonly ServiceSpec[],
+  leaving: readonly string[],
 ): DesiredStack {
   return withSpecs(desired, (spec) => {
     const deployed = writeChoices(current.find(({ Name }) => Name === spec.Name)?.Labels)
@@ -76,8 +80,22 @@ export function withDeployedChoices(
         return [target, path.writes === 'dropped' ? 'drop' : chosen] as const
       }),
     )
-    return withChoices(spec, new Map(choices))
+    const leaves = leaving.some((volume) => writerOf(volume)?.serviceName === spec.Name)
+    const left = dataTargets(stack, paths, spec).filter((target) => leaves || deployed.get(target) === 'drop')
+    return withChoices(spec, new Map([...choices, ...left.map((target) => [target, 'drop'] as const)]))
   })
+}
+
+export async function readWrittenFiles(context: Context, stack: string): Promise<WrittenFilesJson> {
+  const client = await context.client()
+  return await client.json<WrittenFilesJson>('GET', `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`)
+}
+
+/** Where the service mounts paths that are data. */
+export function dataTargets(stack: string, paths: readonly MountedPath[], { Name }: ServiceSpec): readonly string[] {
+  return paths
+    .flatMap(({ kind, uses }) => (kind === 'data' ? uses : []))
+    .flatMap(({ service, mount: { target = '' } }) => (scopedName(stack, service) === Name ? target : []))
 }
 
 /** @throws {CliError} if the user has to choose between a written file and the project's */
@@ -96,11 +114,7 @@ export async function withSettledWrites(
   const hasWriters = site.volumes.some(({ Labels }) => WRITTEN_BY_LABEL in Labels && Labels[STACK_LABEL] === stack)
   const newData = hasWriters ? paths.filter(({ kind, dataIn }) => kind === 'data' && !dataIn) : []
   if (mounts.length + newData.length === 0) return desired
-  const client = await context.client()
-  const written = await client.json<WrittenFilesJson>(
-    'GET',
-    `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`,
-  )
+  const written = await readWrittenFiles(context, stack)
   const isEdited = (mount: KeptMount): boolean => bringsNewPack(site, mount)
   const hasSilence = written.SilentNodes.length > 0
   const refusals = newData.flatMap((path) => droppedText(site, path, written.Files) ?? [])
