@@ -81,13 +81,17 @@ t.test('an anonymous volume has left while its copy exists', async (t) => {
   t.strictSame(departed(had(ANONYMOUS), { ...copy, spec: { ...copy.spec, Labels: { [KEPT_LABEL]: 'x' } } }), [])
 })
 
-t.test("the project's folder lacks what a replica has written to its mounted files", async (t) => {
+t.test("the project's folder may lack what a replica has written to its mounted files", async (t) => {
   const data = departed(had(PATH), volume('n1', 'shop_app.written.1'), volume('n2', 'shop_app.written.2'))
   t.strictSame(data, [{ Kind: 'written', Name: 'shop_app', Paths: ['/conf/users.json'] }])
-  t.match(departedText('shop', [], data), 'shop_app has changed /conf/users.json,')
+  t.match(
+    departedText('shop', [], data),
+    /might start.*\n.*shop_app has changed \/conf\/users.json, .* only if you have copied/,
+  )
   t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [
     'swarmctl up',
-    '# for each changed file or folder: swarmctl compose cp app:PATH ./PATH',
+    '# for each changed file: swarmctl compose cp app:PATH ./PATH',
+    '# or for a whole folder: swarmctl compose cp app:PATH/. ./PATH',
     'swarmctl down --lift-guard',
   ])
 })

@@ -51,5 +51,5 @@ export type DepartedData =
   | { readonly Kind: 'copied'; readonly Name: string; readonly From: string; readonly Home?: string }
   /** the project's path `Name`, whose data is in a volume */
   | { readonly Kind: 'in volume'; readonly Name: string; readonly Home?: string; readonly IsHomeActive?: boolean }
-  /** mounted files that the service `Name` has changed, which the project's folder lacks. `Paths` are in the container; empty if the node cannot tell. */
+  /** mounted files that the service `Name` has changed, which the project's folder may lack. `Paths` are in the container; empty if the node cannot tell. */
   | { readonly Kind: 'written'; readonly Name: string; readonly Paths: readonly string[] }

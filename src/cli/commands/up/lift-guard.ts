@@ -88,10 +88,10 @@ export function departedText(
     ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home ?? ANY_NODE) : [])),
     ...paths.map((name) => `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`),
     ...(needsUp ? [run('up')] : []),
-    ...writers.map(
-      (name) =>
-        `# for each changed file or folder: ${run('compose', 'cp')} ${name.slice(stack.length + 1)}:PATH ./PATH`,
-    ),
+    ...writers.flatMap((name) => {
+      const copy = `${run('compose', 'cp')} ${name.slice(stack.length + 1)}:PATH`
+      return [`# for each changed file: ${copy} ./PATH`, `# or for a whole folder: ${copy}/. ./PATH`]
+    }),
     // `up` has started the services again, so their copies are complete only after this.
     ...((isCopied ? needsUp : writers.length === 0) ? [run('down')] : []),
     ...departed.flatMap((one) => {
@@ -104,8 +104,10 @@ export function departedText(
     }),
     ...(isCopied || writers.length > 0 ? [run('down', '--lift-guard')] : []),
   ]
+  // `down` reads no mounted file, so it cannot tell whether the user has fetched the written ones.
+  const would = writers.length === departed.length ? 'might' : 'would'
   const lines = [
-    `The guard against Docker Compose stays on ${nodes.map(({ Node }) => Node).join(', ')}, because Compose would start ${stack} without today's data:`,
+    `The guard against Docker Compose stays on ${nodes.map(({ Node }) => Node).join(', ')}, because Compose ${would} start ${stack} without today's data:`,
     ...departed.map((one) => `  ${placeText(one)}`),
     'To bring the data back and lift the guard, an admin runs:',
     ...steps.map((step) => `  ${step}`),
@@ -121,7 +123,7 @@ function placeText(data: DepartedData): string {
     case 'copied':
       return `an anonymous volume on ${data.Home ?? 'a removed node'} was copied to ${data.From}, which has changed since`
     case 'written':
-      return `${data.Name} has changed ${someOf(data.Paths, 20) || 'mounted files'}, and the project's folder lacks those changes`
+      return `${data.Name} has changed ${someOf(data.Paths, 20) || 'mounted files'}, and the project's folder has those changes only if you have copied them there`
     case 'in volume':
       return `${data.Name} is outdated, because its data is in a volume`
   }
