@@ -97,13 +97,29 @@ t.test('a copy outside all volumes gets a notice, unless the container is that o
     { Source: 'rows', Target: '/srv/data' },
     { Type: 'tmpfs', Target: '/srv/data/tmp' },
   ]
-  const web = { key: 'web', isOneOff: false, task: { Spec: { ContainerSpec: { Mounts } } } as unknown as TaskJson }
+  const web = {
+    key: 'web',
+    isOneOff: false,
+    service: {},
+    task: { Spec: { ContainerSpec: { Mounts } } } as unknown as TaskJson,
+  }
   t.equal(lossNotice(web, '/srv/data/x'), undefined)
   for (const path of ['/etc/x', '/srv/data/tmp/x'])
     t.match(lossNotice(web, path), 'container of web will lack the copy.')
   t.match(lossNotice(web, '/srv'), 'the copied files that lie outside its volumes')
   t.equal(lossNotice({ ...web, isOneOff: true }, '/etc/x'), undefined)
   t.strictSame(possibleLinks(web.task, '/srv/www/a/x'), ['/srv/www/a', '/srv/www'])
+})
+
+t.test('a copy into files whose changes are kept gets no notice', async (t) => {
+  const Secrets = [{ File: { Name: 'files:1/1:rw:/conf' } }]
+  const task = { Spec: { ContainerSpec: { Secrets } }, Status: { State: 'running' } } as unknown as TaskJson
+  const notice = (choices?: string): string | undefined => {
+    const service = { Labels: choices ? { 'io.swarmctl.written-files': choices } : {} }
+    return lossNotice({ key: 'web', isOneOff: false, task, service }, '/conf/a')
+  }
+  t.equal(notice('{}'), undefined)
+  for (const choices of ['{"/conf":"drop"}', undefined]) t.match(notice(choices), 'will lack the copy')
 })
 
 t.test('compose version names swarmctl, and needs no daemon or project', async (t) => {

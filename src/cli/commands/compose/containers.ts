@@ -2,7 +2,7 @@
 
 import { newestFirst } from '../../../api/convergence/slot-state.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
-import { isTerminal } from '../../../api/spec.ts'
+import { isTerminal, type ServiceSpec } from '../../../api/spec.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Context } from '../../command.ts'
@@ -21,6 +21,7 @@ export interface ProjectContainer {
   /** its path in the API */
   readonly path: string
   readonly task: TaskJson
+  readonly service: ServiceSpec
   readonly node: NodeJson | undefined
   readonly isRunning: boolean
   /** whether `compose run` has made it */
@@ -53,7 +54,7 @@ export async function selectedContainers(context: Context, selection: Selection)
         const node = nodes.find((one) => one.ID === task.NodeID)
         const name = `${Spec.Name}.${task.Slot || (node?.Description?.Hostname ?? '')}`
         const path = `/containers/${task.Status.ContainerStatus?.ContainerID}`
-        return { key, name, path, task, node, isRunning: isRunning(task), isOneOff }
+        return { key, name, path, task, service: Spec, node, isRunning: isRunning(task), isOneOff }
       })
       .sort((a, b) => (a.task.Slot ?? 0) - (b.task.Slot ?? 0) || compareText(a.name, b.name))
   return keys.flatMap((key) => [
