@@ -99,6 +99,7 @@ t.test("the project's folder may lack what a replica has written to its mounted 
 t.test('the advice copies an anonymous volume back only after the services have ended again', async (t) => {
   const data = [...departed(had(ANONYMOUS), volume('n1', 'shop_anon', from(ANONYMOUS))), ...departed(folder(true))]
   t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [
+    '# if ./pgdata has a file that up reads, such as a Compose or env file, move that out of it',
     '# in the Compose file, set x-swarmctl.mounts to {./pgdata: folder}',
     'swarmctl up',
     'swarmctl down',

@@ -86,7 +86,10 @@ export function departedText(
     ...(lacksHome ? [`# for ${ANY_NODE}, choose the node with the guard on which Compose is to run`] : []),
     ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),
     ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home ?? ANY_NODE) : [])),
-    ...paths.map((name) => `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`),
+    ...paths.flatMap((name) => [
+      `# if ${name} has a file that up reads, such as a Compose or env file, move that out of it`,
+      `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`,
+    ]),
     ...(needsUp ? [run('up')] : []),
     ...writers.flatMap((name) => {
       const copy = `${run('compose', 'cp')} ${name.slice(stack.length + 1)}:PATH`
