@@ -48,7 +48,7 @@ interface KeptMount extends PackedMount {
   readonly mounted: MountedPath
 }
 
-const NAMED_FILES = 5
+export const NAMED_FILES = 5
 
 /** Says of each writable path with files what becomes of changes to it. A cluster of 0.9.0 keeps none, and knows no label for that. */
 export async function withWriteFates(
@@ -61,12 +61,16 @@ export async function withWriteFates(
   return paths.map((path) => (isWritable(path) ? { ...path, writes: path.isChosen ? 'dropped' : 'kept' } : path))
 }
 
-/** Labels the mounts whose changes are dropped. An earlier choice stays, because a task may not have carried it out yet. */
+/**
+ * Labels the mounts whose changes are dropped. An earlier choice stays, because a task may not have carried it out yet.
+ * @param leaving the volumes that the user gives up. For a path that has become data, the label remembers that.
+ */
 export function withDeployedChoices(
   stack: string,
   desired: DesiredStack,
   paths: readonly MountedPath[],
   current: readonly ServiceSpec[],
+  leaving: readonly string[],
 ): DesiredStack {
   return withSpecs(desired, (spec) => {
     const deployed = writeChoices(current.find(({ Name }) => Name === spec.Name)?.Labels)
@@ -76,8 +80,22 @@ export function withDeployedChoices(
         return [target, path.writes === 'dropped' ? 'drop' : chosen] as const
       }),
     )
-    return withChoices(spec, new Map(choices))
+    const leaves = leaving.some((volume) => writerOf(volume)?.serviceName === spec.Name)
+    const left = dataTargets(stack, paths, spec).filter((target) => leaves || deployed.get(target) === 'drop')
+    return withChoices(spec, new Map([...choices, ...left.map((target) => [target, 'drop'] as const)]))
   })
+}
+
+export async function readWrittenFiles(context: Context, stack: string): Promise<WrittenFilesJson> {
+  const client = await context.client()
+  return await client.json<WrittenFilesJson>('GET', `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`)
+}
+
+/** Where the service mounts paths that are data. */
+export function dataTargets(stack: string, paths: readonly MountedPath[], { Name }: ServiceSpec): readonly string[] {
+  return paths
+    .flatMap(({ kind, uses }) => (kind === 'data' ? uses : []))
+    .flatMap(({ service, mount: { target = '' } }) => (scopedName(stack, service) === Name ? target : []))
 }
 
 /** @throws {CliError} if the user has to choose between a written file and the project's */
@@ -96,16 +114,9 @@ export async function withSettledWrites(
   const hasWriters = site.volumes.some(({ Labels }) => WRITTEN_BY_LABEL in Labels && Labels[STACK_LABEL] === stack)
   const newData = hasWriters ? paths.filter(({ kind, dataIn }) => kind === 'data' && !dataIn) : []
   if (mounts.length + newData.length === 0) return desired
-  const client = await context.client()
-  const written = await client.json<WrittenFilesJson>(
-    'GET',
-    `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`,
-  )
+  const written = await readWrittenFiles(context, stack)
   const isEdited = (mount: KeptMount): boolean => bringsNewPack(site, mount)
-  if (written.SilentNodes.length > 0 && mounts.some(isEdited))
-    context.stderr.write(
-      `${printable(written.SilentNodes.join(', '))} did not say which mounted files its tasks have changed. Those stay as they are, and the next up asks\n`,
-    )
+  const hasSilence = written.SilentNodes.length > 0
   const refusals = newData.flatMap((path) => droppedText(site, path, written.Files) ?? [])
   const choices = new Map<KeptMount, WriteChoice | undefined>()
   for (const mount of mounts) {
@@ -114,19 +125,42 @@ export async function withSettledWrites(
     const keeps = flags.list('use-volume').some((volume) => writerOf(volume)?.serviceName === mount.spec.Name)
     const conflicts = conflictsOf(desired, mount, written.Files, sends)
     const earlier = isEdited(mount) ? undefined : writeChoices(mount.spec.Labels).get(mount.path)
-    const choice = conflicts.length === 0 ? earlier : sends ? 'send' : keeps ? 'keep' : earlier
+    const unread = isEdited(mount) ? unreadVolume(site, written, mount.spec) : undefined
+    // A node carries out a choice by itself, so one needs no answer.
+    const mayConflict = conflicts.length > 0 || unread !== undefined || (hasSilence && sends)
+    const choice = !mayConflict ? earlier : sends ? 'send' : keeps ? 'keep' : earlier
     if (conflicts.length > 0 && !choice) refusals.push(conflictText(mount, conflicts))
-    if (sends && conflicts.length === 0 && !isEdited(mount))
+    else if (unread && !choice) refusals.push(unreadText(mount, unread))
+    if (sends && !mayConflict && !isEdited(mount))
       context.stderr.write(`--send: ${printable(name)} has no edits, so ${mount.spec.Name} keeps what it has written\n`)
     choices.set(mount, choice)
   }
   refuseAll(refusals)
+  if (hasSilence) context.stderr.write(`${silenceText(written, [...choices.values()])}\n`)
   return withSpecs(desired, (spec) => {
     const own = [...choices]
       .filter(([mount]) => mount.spec === spec)
       .map(([{ path }, choice]) => [path, choice] as const)
     return withChoices(spec, new Map([...writeChoices(spec.Labels), ...own]))
   })
+}
+
+/** A volume with written files of the service, whose node has not listed them. */
+function unreadVolume(
+  { volumes }: WrittenSite,
+  { SilentNodes }: WrittenFilesJson,
+  spec: ServiceSpec,
+): VolumeJson | undefined {
+  return volumes.find(({ Name, Node }) => SilentNodes.includes(Node) && writerOf(Name)?.serviceName === spec.Name)
+}
+
+/** Also without a new edit, because a written file may still hide an earlier one. */
+function silenceText({ SilentNodes }: WrittenFilesJson, choices: readonly (WriteChoice | undefined)[]): string {
+  const result =
+    choices.length > 0 && choices.every((choice) => choice === 'send')
+      ? "Where the project has edited one too, the project's version replaces it"
+      : 'Those stay as they are, so an edit of one does not arrive without --send. The next up asks again'
+  return `WARNING: ${printable(SilentNodes.join(', '))} did not say which mounted files its tasks have changed. ${result}`
 }
 
 /** A path that becomes data starts with the project's files, not with those that a replica has changed. */
@@ -195,8 +229,25 @@ function conflictsOf(
 function conflictText({ spec, mounted: { name } }: KeptMount, conflicts: readonly WrittenFile[]): string {
   const files = new Set(conflicts.map(({ Path }) => (Path === '' ? name : `${name}/${Path}`)))
   const [volume = ''] = conflicts.map(({ Volume }) => Volume).sort(compareText)
+  const named = someOf([...files].sort(compareText), NAMED_FILES)
+  return choiceText(
+    `${spec.Name} has changed ${named} while it ran, and the project now brings another version.`,
+    name,
+    volume,
+  )
+}
+
+function unreadText({ spec, mounted: { name } }: KeptMount, { Name, Node }: VolumeJson): string {
+  return choiceText(
+    `${Node} did not say which files ${spec.Name} has changed, so the edits of ${name} might not arrive. Try again when it answers, or choose now.`,
+    name,
+    Name,
+  )
+}
+
+function choiceText(cause: string, name: string, volume: string): string {
   return [
-    `${spec.Name} has changed ${someOf([...files].sort(compareText), NAMED_FILES)} while it ran, and the project now brings another version.`,
+    cause,
     `To replace what it has written with the project's version, run: ${upCommandText(['--send', name], [])}`,
     `To continue with what it has written, run: ${upCommandText(['--use-volume', volume], [])}`,
   ]
