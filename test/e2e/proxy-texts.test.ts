@@ -182,7 +182,7 @@ t.test('a request that may take a shortcut gets what the script would decide', a
   const observe = async (url: string, asked: Asked): Promise<string> => {
     tasks.received.length = 0
     const { status, headers } = await ask(url, asked)
-    const received = tasks.received.map(({ headers: sent, ...rest }) => [rest, Object.entries(sent).sort()])
+    const received = tasks.received.map(({ headers: sent, ...rest }) => [rest, Object.entries(sent).map(String).sort()])
     return JSON.stringify([url, status, headers['x-frame-options'], headers['x-other'], received])
   }
   const warnings = log().length

@@ -67,9 +67,9 @@ export class RecordingTasks {
   #count = 0
 
   constructor() {
-    this.#names.on('message', async (message, from) =>
-      this.#names.send(await this.#answer(message), from.port, from.address),
-    )
+    this.#names.on('message', (message, from) => {
+      void this.#answer(message).then((answer) => this.#names.send(answer, from.port, from.address))
+    })
     this.#tcpNames.listen(53, '127.0.0.1')
     this.#names.bind(53, '127.0.0.1')
   }

@@ -142,7 +142,10 @@ function testData(test: RequestTest): LuaValue {
       return { kind: test.kind, of: test.of.map((all) => all.map(testData)) }
     case 'header':
       return { kind: test.kind, name: test.name.toLowerCase(), regex: pcreOf(test.regex) }
-    default:
+    case 'host':
+    case 'path':
+    case 'uri':
+    case 'query':
       return { kind: test.kind, regex: pcreOf(test.regex) }
   }
 }

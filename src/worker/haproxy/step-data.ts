@@ -72,7 +72,13 @@ function stepData(step: Step, peer: (one: Peer) => LuaValue): LuaValue {
     }
     case 'strip-regex':
       return { kind: step.kind, regexes: step.regexes.map((regex) => pcreOf(`^(?:${regex})`)) }
-    default:
+    case 'allow-hosts':
+    case 'cookie':
+    case 'max-body':
+    case 'strip-prefix':
+    case 'add-prefix':
+    case 'redirect':
+    case 'unavailable':
       return step
   }
 }

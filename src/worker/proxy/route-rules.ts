@@ -83,7 +83,11 @@ function testOf(condition: Condition, reading: Reading): RequestTest {
     }
     case 'none':
       return { kind: 'none', of: condition.of.map((all) => testsOf(all, reading)) }
-    default:
+    case 'host':
+    case 'path':
+    case 'method':
+    case 'header':
+    case 'client':
       return condition
   }
 }

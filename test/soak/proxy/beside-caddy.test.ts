@@ -84,7 +84,7 @@ async function randomRun({ tasks, load }: RealProxy): Promise<readonly string[]>
 /** What the task has received, whatever the order of its headers. */
 function sorted(body: string): unknown {
   const { headers, ...rest } = JSON.parse(body) as { readonly headers: object }
-  return [rest, Object.entries(headers).sort()]
+  return [rest, Object.entries(headers).map(String).sort()]
 }
 
 t.test(`both answer random requests to random sites alike, with the seed ${SEED}`, async (t) => {

@@ -23,9 +23,9 @@ t.setTimeout(900_000)
 const SILENCE_MS = 310_000
 
 const { tasks, serve, log } = await realProxy(t)
-const web = await tasks.start('web', async (request, response, received) => {
+const web = await tasks.start('web', (request, response, received) => {
   if (received.url === '/stream') response.write('first, ')
-  if (received.url === '/poll' || received.url === '/stream') await sleep(SILENCE_MS).then(() => response.end('late'))
+  if (received.url === '/poll' || received.url === '/stream') setTimeout(() => response.end('late'), SILENCE_MS)
   else echo(request, response, received)
 })
 web.server.requestTimeout = 0
