@@ -251,7 +251,7 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   {
     commands: ['cp'],
-    text: 'A copy to a path outside all volumes lasts only as long as the container, and `cp` says so',
+    text: 'A copy to a path outside all volumes and [kept files](project-files.md#written-files) lasts only as long as the container, and `cp` says so',
     reason: 'A restart, or a stop and a start, makes a new container',
   },
   {
