@@ -64,7 +64,7 @@ export function configFiles(options: ConfigOptions): ReadonlyMap<string, string>
   ])
 }
 
-/** Without the mark "trusted for servers", OpenSSL would trust only a root, and not an intermediate CA or a task's own certificate. */
+/** Without the mark "trusted for servers", OpenSSL would trust only a root, and not an intermediate CA. */
 function trustedPem(der: string): string {
   const marked = Buffer.concat([Buffer.from(der, 'base64'), Buffer.from('300c300a06082b06010505070301', 'hex')])
   const text = marked.toString('base64').replace(/.{1,64}/g, '$&\n')
