@@ -920,6 +920,9 @@ soakTest("the administrator's firewall rules close published ports, whichever we
     both('-F', 'FORWARD')
     await link.openFirewalls(hostInterfaces(''))
     await isClosed(`${rule}, after somebody flushed the chain`)
+    both('-D', 'FORWARD', '-j', 'DOCKER-USER')
+    t.same(await link.openFirewalls(hostInterfaces('')), [], 'no repair is reported while the engine moves its jump')
+    await isClosed(`${rule}, while the engine moves its jump`)
     both('-D', 'DOCKER-USER', ...rule.split(' '))
     await isOpen(`${rule} is gone`)
   }

@@ -25,7 +25,7 @@ export function forwardChanges(
 ): readonly (readonly string[])[] {
   const rules = listing.split('\n').flatMap((line) => /^-A FORWARD (.*\S)/.exec(line)?.[1] ?? [])
   const changes: string[][] = []
-  // the engine adds this jump only when it starts, so the jump is missing after somebody has flushed the chain
+  // After somebody has flushed the chain, the engine adds this jump only with its next network.
   if (hasUserChain && !rules.some((rule) => rule.endsWith(`-j ${USER_CHAIN}`))) {
     rules.unshift(`-j ${USER_CHAIN}`)
     changes.push(['-I', 'FORWARD', '1', '-j', USER_CHAIN])

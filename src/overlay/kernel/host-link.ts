@@ -231,8 +231,9 @@ export class HostLink {
       const present = await this.#commands.host(TOOLS[family], ['-w', '5', '-C', ...rule])
       if (present.status !== 0) await run([['-I', ...rule]])
     }
-    // the RETURN rules of GUARD_CHAIN change whenever the host's bridges do, so they are not reported as repairs
-    return done.filter((command) => !command.endsWith(' -j RETURN'))
+    // These are no repairs. The RETURN rules of GUARD_CHAIN change whenever the host's bridges do, and the engine deletes its jump for a
+    // moment whenever it creates a network.
+    return done.filter((command) => !['RETURN', USER_CHAIN].some((target) => command.endsWith(` -j ${target}`)))
   }
 
   /** The administrator's rule for the tunnel port may match a link or addresses, which differ for packets from WireGuard. */
