@@ -52,9 +52,8 @@ export class ProxyAdmin {
   }
 
   async accessLogFolder({ containerId }: ObservedContainer): Promise<string | undefined> {
-    const { Image = '', Mounts } = await this.#inspect(containerId)
-    const { logFolder } = await this.#programOf(Image)
-    return Mounts?.find(({ Destination }) => Destination === logFolder)?.Source
+    const container = await this.#inspect(containerId)
+    return logMountOf(container, programIn(container))
   }
 
   access(taskId: string): ProxyAccess {
@@ -62,10 +61,11 @@ export class ProxyAdmin {
     const folders = proxyFolders(files.pathOf(taskId, ''))
     const sandbox = async (): Promise<string> => (await this.#inspectRunning(taskId)).NetworkSettings.SandboxKey ?? ''
     return proxyAccess({ folders, sandbox, clock, log }, async () => {
-      const { Image = '', MountLabel: file, ProcessLabel: socket } = await this.#inspectRunning(taskId)
+      const container = await this.#inspectRunning(taskId)
+      const { MountLabel: file, ProcessLabel: socket } = container
       // The password socket closes with the swarmd process, while the proxy runs on. So each process opens it, not the container's start.
       await this.#passwords.open(taskId, folders.sockets, async () => ({ file, socket }))
-      return this.#programOf(Image)
+      return programIn(container)
     })
   }
 
@@ -90,4 +90,13 @@ export class ProxyAdmin {
   #inspect(containerId: string): Promise<InspectedContainer> {
     return this.#options.engine.docker().getContainer(containerId).inspect()
   }
+}
+
+/** The engine may have lost the image of a container that still runs, so the container's own mounts tell. */
+function programIn(container: InspectedContainer): ProxyProgram {
+  return logMountOf(container, HAPROXY) === undefined ? CADDY : HAPROXY
+}
+
+function logMountOf({ Mounts }: InspectedContainer, { logFolder }: ProxyProgram): string | undefined {
+  return Mounts?.find(({ Destination }) => Destination === logFolder)?.Source
 }

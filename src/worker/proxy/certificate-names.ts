@@ -5,16 +5,14 @@ import type { KeyPair, Site } from '../../api/http/site.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 
-/**
- * Only this many names of a certificate are used. Public CAs put no more into one.
- */
+/** Only this many names of a certificate are used. Public CAs put no more into one. */
 const MAX_NAMES = 250
 
 const sitesOfPairs = new WeakMap<KeyPair, readonly Site[]>()
 
 /**
- * A certificate must be served for all of its names, even those without a route. Returns a site without routes for each name in the sites' certificates that has no site
- * with a certificate yet. A name gets the same Site object as long as its certificate is unchanged.
+ * A certificate must be served for all of its names, even those without a route. Returns a site without routes for each name in the sites'
+ * certificates that has no site with a certificate yet. A name gets the same Site object as long as its certificate is unchanged.
  */
 export function otherNames(sites: readonly Site[]): readonly Site[] {
   const secure = sites.filter(({ certificate }) => certificate).sort((a, b) => compareText(a.host, b.host))
