@@ -259,7 +259,7 @@ export const ROUTE_OPTIONS = {
   }),
   'tls-ca': row({
     label: 'io.swarmctl.http.tls-ca',
-    help: 'with protocol=https: the config with the tasks’ CA, or their self-signed certificate, in PEM',
+    help: 'with protocol=https: the config with the tasks’ CA, or their own certificate, in PEM',
     format: CONFIG,
     unset: 'the public roots',
     role: 'deployer',

@@ -1,9 +1,9 @@
 // The sections of HAProxy's configuration that reach tasks: a back end for each transport, and the relay for a second attempt.
 
+import { throughGate } from './config-gate.ts'
 import { FOREVER, found, lines, PROGRAM_FOLDER, socket } from './config-words.ts'
-import type { Transport } from './transports.ts'
+import { proxyProtocolOption, rootsPath, type Transport } from './transports.ts'
 
-const PUBLIC_ROOTS = '/etc/ssl/certs/ca-certificates.crt'
 /** The type of the field of the PROXY protocol in which a request tells the relay where it must go. */
 const ORDER_FIELD = '0xE0'
 /**
@@ -95,13 +95,14 @@ export const ETAG_RULES = lines(
 /** Otherwise a task gets the scheme https, or no authority, and some refuse that. */
 const H2C_TARGET = 'http-request set-uri http://%[req.fhdr(host)]%[pathq] if { req.fhdr(host) -m len gt 0 }'
 
-/** HAProxy would pass an answer from HTTP/2 on in chunks, which HTTP/1.0 does not know. */
-const OLD_CLIENT = `use-server http1 if { req.ver 1.0 } !{ var(txn.server) -m str relay }`
+/** The gate is told the client's address, and HAProxy would reuse a connection to it only for that client. */
+const NO_CLIENT = `http-request set-src ipv4(0.0.0.0)
+  http-request set-src-port int(0)`
 
 /** A filter costs time for every request of its back end, so a transport has a back end for each choice of filters. */
 export function backends(transport: Transport): readonly string[] {
-  const { id, isH2c, trust } = transport
-  const server = `0.0.0.0:0 weight 0 ${serverOptions(transport).join(' ')}`
+  const { id, isH2c, trust, gate, proxyProtocol } = transport
+  const server = gate ? throughGate(transport, 'h1') : directServer(transport)
   const common = `retries 1
   retry-on conn-failure empty-response
   option redispatch 1
@@ -114,13 +115,13 @@ export function backends(transport: Transport): readonly string[] {
   http-request set-timeout server var(txn.timeout) if ${found('timeout')}
   http-response set-timeout server ${FOREVER} if ${found('timeout')}
   ${FROM_RELAY}
-  ${trust ? OLD_CLIENT : ''}
+  ${gate && !proxyProtocol ? NO_CLIENT : ''}
+  ${trust ? otherVersion(transport) : ''}
   use-server %[var(txn.server)] if ${found('server')}
   use-server pooled if TRUE
   # Without pool-low-conn, the pool would hold only as many connections as are in use at once, for all services together.
   server pooled ${server} pool-conn-name date(0,ms),div(${POOL_MS}),concat(,txn.sni) pool-purge-delay 500ms pool-low-conn 10000
   server fresh ${server} pool-max-conn 0
-  ${trust ? `server http1 ${server.replace('alpn h2,', 'alpn ')} pool-max-conn 0` : ''}
   # Only while HAProxy chooses the next server can it tell how the first attempt has failed, and it needs two servers to choose from.
   balance hash lua.judge
   ${lines(['relay', 'relay2'].map((name) => relayServer(name, isH2c || trust ? 'proto h2 ws h1' : '')))}`
@@ -133,13 +134,22 @@ export function backends(transport: Transport): readonly string[] {
   return Object.entries(filters).map(([suffix, filter]) => `backend ${id}${suffix}\n  ${filter}\n  ${common}`)
 }
 
-function serverOptions({ id, isH2c, proxyProtocol, trust }: Transport): readonly string[] {
-  const roots = trust === 'public' ? PUBLIC_ROOTS : `${PROGRAM_FOLDER}/roots-${id}.pem`
+function directServer(transport: Transport): string {
+  const { isH2c, trust } = transport
   // A resumed session skips the check of the name, and all services share this server's sessions.
-  const tls = `ssl sni var(txn.sni) alpn h2,http/1.1 ws h1 no-ssl-reuse verify ${trust === 'any' ? 'none' : `required ca-file ${roots}`}`
-  return [
-    ...(isH2c ? ['proto h2'] : []),
-    ...(trust ? [tls] : []),
-    ...(proxyProtocol ? [proxyProtocol === 'v1' ? 'send-proxy' : 'send-proxy-v2'] : []),
-  ]
+  const tls = `ssl sni var(txn.sni) alpn h2,http/1.1 ws h1 no-ssl-reuse verify ${trust === 'any' ? 'none' : `required ca-file ${rootsPath(transport)}`}`
+  return ['0.0.0.0:0 weight 0', isH2c && 'proto h2', trust && tls, proxyProtocolOption(transport)]
+    .filter(Boolean)
+    .join(' ')
+}
+
+/** With TLS, some requests need another version of HTTP than the usual server speaks. @returns the rule, and the server for them */
+function otherVersion(transport: Transport): string {
+  const unlessRelayed = '!{ var(txn.server) -m str relay }'
+  if (transport.gate)
+    return `use-server grpc if { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' } ${unlessRelayed}
+  server grpc ${throughGate(transport, 'h2')} pool-max-conn 0`
+  // HAProxy would pass an answer from HTTP/2 on in chunks, which HTTP/1.0 does not know.
+  return `use-server http1 if { req.ver 1.0 } ${unlessRelayed}
+  server http1 ${directServer(transport).replace('alpn h2,', 'alpn ')} pool-max-conn 0`
 }

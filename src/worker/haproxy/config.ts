@@ -7,6 +7,7 @@ import { MAX_LIMITS } from '../../api/routes/route.ts'
 import { PASSWORD_SOCKET } from '../proxy/password-sockets.ts'
 import { PROBE_SOCKET } from '../proxy/probe.ts'
 import { backends, ETAG_RULES, FAILURES, FORWARD, RELAY, WARN } from './config-backends.ts'
+import { gateSections } from './config-gate.ts'
 import { SHORTCUT_ANSWER, SHORTCUT_REQUEST } from './config-shortcut.ts'
 import {
   ADMIN_SOCKET,
@@ -47,6 +48,7 @@ export function configFiles(options: ConfigOptions): ReadonlyMap<string, string>
     RELAY,
     CHECKS,
     ...transports.flatMap(backends),
+    ...gateSections(transports),
   ]
   return new Map([
     ...transports.flatMap(({ id, trust }) =>

@@ -102,7 +102,7 @@ export function frameFile({ thumbprint, settings }: Frame): string {
  */
 function targetData(
   { serviceId, external, port, timeoutMs, tls }: Omit<Backend, 'service'>,
-  { id, isH2c, proxyProtocol }: Transport,
+  { id, isH2c, proxyProtocol, gate }: Transport,
 ): Readonly<Record<string, LuaValue>> {
   return {
     name: `${external ? externalBackend(serviceId, port) : serviceId}${BACKEND_SUFFIX}`,
@@ -113,6 +113,7 @@ function targetData(
     timeoutMs: timeoutMs || undefined,
     tlsName: tls?.name,
     isH2c,
+    isGated: gate && true,
     namesClient: proxyProtocol !== undefined,
   }
 }

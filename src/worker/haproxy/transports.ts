@@ -1,8 +1,11 @@
 // The ways in which HAProxy connects to a server. Each is a back end of the configuration, which all services share: the script gives
 // every request its address (scripts/forward.lua). So a new service needs no reload, which a back end of its own would.
 
-import { createHash } from 'node:crypto'
+import { createHash, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
 import type { Backend } from '../../api/http/site.ts'
+import type { Trust } from '../../api/routes/route.ts'
+import { PROGRAM_FOLDER } from './config-words.ts'
 
 export interface Transport {
   readonly id: string
@@ -10,7 +13,11 @@ export interface Transport {
   readonly proxyProtocol: 'v1' | 'v2' | undefined
   /** undefined: no TLS; a list: the trusted roots, each as DER in base64 */
   readonly trust: undefined | 'any' | 'public' | readonly string[]
+  /** set if HAProxy cannot verify the certificate alone (config-gate.ts), with those of `trust` that count without their issuer */
+  readonly gate?: { readonly ownCertificates: readonly string[] } | undefined
 }
+
+const PUBLIC_ROOTS = '/etc/ssl/certs/ca-certificates.crt'
 
 export function transportOf({
   protocol,
@@ -21,6 +28,7 @@ export function transportOf({
     isH2c: protocol === 'h2c',
     proxyProtocol: (['v1', 'v2'] as const).find((version) => version === proxyProtocol),
     trust: tls && (tls.verifies ? (tls.roots ?? ('public' as const)) : ('any' as const)),
+    gate: tls?.verifies ? gateFor(tls) : undefined,
   }
   return { id: digestOf(JSON.stringify(facts)), ...facts }
 }
@@ -32,6 +40,35 @@ export const USUAL_TRANSPORTS: readonly Transport[] = [
   ...[true, false].map((verifies) => transportOf({ tls: { name: '', verifies } })),
 ]
 
+export function rootsPath({ id, trust }: Transport): string {
+  return trust === 'public' ? PUBLIC_ROOTS : `${PROGRAM_FOLDER}/roots-${id}.pem`
+}
+
+export function proxyProtocolOption({ proxyProtocol }: Transport): string {
+  return proxyProtocol ? { v1: 'send-proxy', v2: 'send-proxy-v2' }[proxyProtocol] : ''
+}
+
 export function digestOf(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 24)
+}
+
+/** HAProxy compares only names, and OpenSSL trusts a server's own certificate only together with its issuer. */
+function gateFor({ name, roots = [] }: Trust): Transport['gate'] {
+  const certificates = roots.map((der) => new X509Certificate(Buffer.from(der, 'base64')))
+  // Some tools mark a server's certificate as a CA; its names give it away.
+  const isOfServer = ({ ca, subjectAltName }: X509Certificate): boolean => !ca || subjectAltName !== undefined
+  const bySubject = new Map(certificates.map((one) => [one.subject, one]))
+  const hasIssuer = (one: X509Certificate): boolean =>
+    isSignedBy(one, one) || isSignedBy(one, bySubject.get(one.issuer))
+  const ownCertificates = roots.filter((_, at) => isOfServer(certificates[at]!) && !hasIssuer(certificates[at]!))
+  return ownCertificates.length > 0 || isIP(name) !== 0 ? { ownCertificates } : undefined
+}
+
+function isSignedBy(one: X509Certificate, issuer: X509Certificate | undefined): boolean {
+  try {
+    return issuer?.subject === one.issuer && one.verify(issuer.publicKey)
+  } catch {
+    // A key of an unknown type must not fail the routes of other services.
+    return false
+  }
 }

@@ -8,7 +8,7 @@ local tasks = require('tasks')
 local forward = {}
 
 local SAFE = { GET = true, HEAD = true, OPTIONS = true, TRACE = true }
-local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address', 'logged', 'maxBody' }
+local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address', 'logged', 'maxBody', 'isGated' }
 
 local function cookie_of(request, backend)
   return backend.cookie and request.txn.f:req_cook(backend.cookie)
@@ -77,12 +77,15 @@ function forward.start(request)
   local txn, backend = request.txn, backend_of(request)
   request.target = backend
   if request.rule.canary then txn:set_var('txn.route', backend.logged) end
-  local address, has_addresses = choose(request, backend), nil
-  if not address then address, has_addresses = tasks.await(backend, request.frame.names) end
-  if not address then return no_task(backend, has_addresses) end
-
   local has, has_body, is_whole = request.names.has, body_of(request)
   request.is_repeatable = not has_body and (SAFE[request.method] or has['idempotency-key'] or has['x-idempotency-key'])
+  local address, has_addresses = choose(request, backend), nil
+  -- Behind the gate, a refused connection looks like a lost request. So one that must not be sent twice first finds a task that listens.
+  if not address or backend.isGated and not request.is_repeatable then
+    address, has_addresses = tasks.await(backend, request.frame.names, address)
+  end
+  if not address then return no_task(backend, has_addresses) end
+
   local host = request.task_host or backend.hidesHost and (backend.outsideHost or addresses.with_port(address, backend.port))
   if host then txn.http:req_set_header('host', host) end
   if backend.tlsName then request.sni = backend.tlsName ~= '' and backend.tlsName or routes.bare_host(request):gsub('%.$', '') end
@@ -111,7 +114,8 @@ end
 -- Notes what has become of the first attempt.
 function forward.judge(txn, request)
   local was_sent = txn.f:bc_timer_connect() >= 0
-  request.phase = not was_sent and 'unsent' or request.is_repeatable and txn.f:bc_reused() and 'repeat' or 'lost'
+  local may_have_missed = txn.f:bc_reused() or request.target.isGated
+  request.phase = not was_sent and 'unsent' or request.is_repeatable and may_have_missed and 'repeat' or 'lost'
 end
 
 -- What the relay must do with a request.

@@ -27,4 +27,11 @@ function logs.warn_of_ending(text)
   return ''
 end
 
+-- For config-gate.ts. The request's own line can tell only that it got no answer.
+function logs.warn_of_gate(text)
+  local address, name = logs.escaped(text):match('^(.-)|(.*)')
+  io.stderr:write(('[WARNING] no connection to %s, or its certificate is invalid for %s\n'):format(address, name))
+  return ''
+end
+
 return logs

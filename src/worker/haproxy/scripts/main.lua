@@ -2,6 +2,7 @@
 
 local answers = require('answers')
 local forward = require('forward')
+local gate = require('gate')
 local logs = require('logs')
 local requests = require('requests')
 local routes = require('routes')
@@ -65,6 +66,14 @@ core.register_fetches('order', function(txn)
 end)
 
 core.register_converters('warn', logs.warn_of_ending)
+
+core.register_action('knocked', { 'tcp-res' }, gate.knocked)
+core.register_fetches('expects_address', gate.expects_address)
+core.register_fetches('is_certified', gate.is_certified)
+core.register_converters('warn_of_gate', logs.warn_of_gate)
+core.register_filter('hold', gate.Holder, function(class)
+  return class
+end)
 
 core.register_filter('count', require('body-filter'), function(class)
   return class

@@ -3,6 +3,7 @@
 
 local addresses = require('addresses')
 local dns = require('dns')
+local gate = require('gate')
 
 local tasks = {}
 
@@ -121,7 +122,7 @@ function tasks.await(target, names, first, last)
   while true do
     local all = tasks.addresses(target, names)
     for _, address in ipairs(in_turn(all, target.isOutside, first, last)) do
-      if accepts(address, target.port) then return address end
+      if (target.isGated and gate.knock or accepts)(address, target.port) then return address end
       if now_ms() >= until_ms then break end
     end
     if now_ms() >= until_ms then return nil, all[1] ~= nil end

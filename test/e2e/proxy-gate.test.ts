@@ -1,0 +1,198 @@
+// Tasks whose certificate the real HAProxy cannot verify alone: one that is trusted without its CA, and one with an IP address.
+
+import { once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
+import { connect } from 'node:http2'
+import { createServer } from 'node:https'
+import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import t from 'tap'
+import { WebSocket, WebSocketServer } from 'ws'
+import type { Labels } from '../../src/api/spec.ts'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { newWebRoot } from '../../src/manager/http/web-certificates.ts'
+import { transportOf } from '../../src/worker/haproxy/transports.ts'
+import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
+import { own } from '../support/own-labels.ts'
+import { enterOwnNetwork } from '../support/own-network.ts'
+import { ask, realProxy } from '../support/real-proxy.ts'
+import { DAY_MS, issue, SECURE_PORT, secureTask, trusting } from './support/secure-tasks.ts'
+
+enterOwnNetwork()
+t.setTimeout(120_000)
+const { tasks, serve, load, log, reloads, workers } = await realProxy(t)
+const OTHER_ROOT = newWebRoot('other', { nowMs: Date.now(), random: new SeededRandom(2) })
+const NAMES = { dnsNames: ['nas.test'], addresses: [[10, 0, 0, 9]] }
+const NAS = issue(NAMES)
+const WILD = issue({ dnsNames: ['*.Wild.test'], notAfterMs: Date.UTC(2060, 0) })
+const EXPIRED = issue({ ...NAMES, notAfterMs: Date.now() - DAY_MS })
+const EARLY = issue({ ...NAMES, notBeforeMs: Date.now() + DAY_MS })
+const objects = [
+  trusting('leaves', NAS.cert, WILD.cert, EXPIRED.cert, EARLY.cert),
+  trusting('root', WEB_ROOT.certPem),
+  trusting('mixed', NAS.cert, OTHER_ROOT.certPem),
+]
+const LEAVES = { 'tls-ca': 'leaves', 'tls-name': 'nas.test' }
+const ADDRESS = { 'tls-ca': 'root', 'tls-name': '10.0.0.9' }
+const MIXED = { ...LEAVES, 'tls-ca': 'mixed' }
+
+function secure(host: string, options: Labels): Labels {
+  return own(`http://${host}:${SECURE_PORT}`, { protocol: 'https', ...options })
+}
+
+async function until(fact: () => unknown): Promise<void> {
+  while (!fact()) await sleep(20)
+}
+
+t.test('only a certificate without its issuer, or an address, needs the gate', async (t) => {
+  const isGated = (name: string, ...pems: readonly string[]): boolean => {
+    const roots = pems.map((pem) => pem.replace(/-----.*-----|\s/g, ''))
+    return transportOf({ tls: { name, roots, verifies: true } }).gate !== undefined
+  }
+  t.notOk(isGated('nas.test', WEB_ROOT.certPem))
+  t.notOk(isGated('nas.test', NAS.cert, WEB_ROOT.certPem))
+  t.notOk(transportOf({ tls: { name: '10.0.0.9', verifies: false } }).gate)
+  t.ok(isGated('nas.test', NAS.cert, OTHER_ROOT.certPem))
+  t.ok(isGated('fd00::9', WEB_ROOT.certPem))
+})
+
+t.test('a right certificate is accepted, and a task with a wrong one gets no byte', async (t) => {
+  // The last column is the server name that an accepted task sees.
+  const cases = [
+    ['its own certificate', NAS, LEAVES, 'nas.test'],
+    ['its own, by address', NAS, { ...LEAVES, 'tls-name': '10.0.0.9' }, '-'],
+    ['its own, by wildcard', WILD, { ...LEAVES, 'tls-name': 'a.wild.test' }, 'a.wild.test'],
+    ['an address', NAS, ADDRESS, '-'],
+    ['its own, beside a CA', NAS, MIXED, 'nas.test'],
+    ['one of that CA', issue({ ...NAMES, root: OTHER_ROOT }), MIXED, 'nas.test'],
+    ['another of its CA', issue(NAMES), LEAVES],
+    ['another of its CA, beside a CA', issue(NAMES), MIXED],
+    ['its own, for another name', NAS, { ...LEAVES, 'tls-name': 'other.test' }],
+    ['its own, two levels below a wildcard', WILD, { ...LEAVES, 'tls-name': 'a.b.wild.test' }],
+    ['its own, expired', EXPIRED, LEAVES],
+    ['its own, not yet valid', EARLY, LEAVES],
+    ['another address', NAS, { ...ADDRESS, 'tls-name': '10.0.0.8' }],
+    ['an address as a name', issue({ dnsNames: ['10.0.0.9'] }), ADDRESS],
+    ['no names', issue({}), ADDRESS],
+    ['an address, of another CA', issue({ ...NAMES, root: OTHER_ROOT }), ADDRESS],
+    ['an address, of no public CA', NAS, { 'tls-name': '10.0.0.9' }],
+  ] as const
+  await serve(Object.fromEntries(cases.map(([, , labels], at) => [`s${at}`, secure(`s${at}.test`, labels)])), {
+    objects,
+  })
+  for (const [at, [title, identity, , name]] of cases.entries()) {
+    const { seen, sockets } = await secureTask(t, tasks.newAddress(`s${at}`), identity)
+    for (const asked of [{ method: 'POST', body: 'secret' }, { body: '' }]) {
+      const wanted = name ? { status: 200, headers: { 'x-seen': `1.1 ${name}` }, body: asked.body } : { status: 502 }
+      t.has(await ask(`http://s${at}.test`, asked), wanted, title)
+    }
+    if (name) continue
+    await until(() => sockets.size === 0)
+    t.equal(seen.bytes, 0, title)
+  }
+  await until(() => log().some((line) => line.endsWith('or its certificate is invalid for other.test')))
+})
+
+t.test('an IPv6 address counts in any spelling', async (t) => {
+  await secureTask(t, tasks.newAddress('six'), issue({ addresses: [[0xfd, ...Array<number>(14).fill(0), 9]] }))
+  const { sites } = labelSites({ six: secure('six.test', ADDRESS) }, { objects })
+  for (const [name, status] of [
+    ['FD00:0::9', 200],
+    ['fd00::8', 502],
+  ] as const) {
+    await load(JSON.parse(JSON.stringify(sites).replace('10.0.0.9', name)) as typeof sites)
+    t.has(await ask('http://six.test'), { status }, name)
+  }
+})
+
+t.test('visitors share a connection, but no route with another name uses it, and it ends when idle', async (t) => {
+  const address = tasks.newAddress('shared')
+  const { seen, sockets } = await secureTask(t, address, NAS)
+  tasks.addresses.set('wrong', [address])
+  const wrong = secure('wrong.test', { ...LEAVES, 'tls-name': 'other.test' })
+  await serve({ shared: secure('shared.test', LEAVES), wrong }, { objects })
+  for (let count = 0; count < 30; count++) await ask('http://shared.test')
+  t.ok(seen.handshakes < 30, `${seen.handshakes} handshakes`)
+  t.has(await ask('http://wrong.test'), { status: 502 })
+  await until(() => sockets.size === 0)
+  t.notOk(
+    log().some((line) => line.includes(`${address},`) && line.endsWith('nas.test')),
+    'a right certificate causes no warning',
+  )
+})
+
+t.test('a large body and a stream pass in both directions', async (t) => {
+  await secureTask(t, tasks.newAddress('stream'), NAS)
+  await serve({ stream: secure('stream.test', LEAVES) }, { objects })
+  const upload = request({ host: '127.0.0.1', method: 'POST', agent: false, headers: { host: 'stream.test' } })
+  upload.write('first')
+  const [answer] = (await once(upload, 'response')) as [IncomingMessage]
+  t.equal(String((await once(answer, 'data'))[0]), 'first')
+  const body = '0123456789'.repeat(1_000_000)
+  upload.end(body)
+  t.ok((await text(answer)) === body)
+})
+
+t.test('gRPC reaches the task over HTTP/2, and gets its trailers', async (t) => {
+  await secureTask(t, tasks.newAddress('grpc'), NAS)
+  await serve({ grpc: own(`grpc.test:${SECURE_PORT}`, { protocol: 'https', ...ADDRESS }) }, { objects })
+  const session = connect('https://127.0.0.1', { ca: WEB_ROOT.certPem, servername: 'grpc.test' })
+  t.teardown(() => session.destroy())
+  const call = session.request({
+    ':method': 'POST',
+    ':authority': 'grpc.test',
+    'content-type': 'application/grpc+proto',
+    te: 'trailers',
+  })
+  const [answered, ended] = [once(call, 'response'), once(call, 'trailers')]
+  call.write('ping')
+  t.equal(String((await once(call, 'data'))[0]), 'ping')
+  call.end()
+  t.has((await answered)[0], { 'x-seen': '2.0 -' })
+  t.has((await ended)[0], { 'grpc-status': '0' })
+})
+
+t.test('a WebSocket outlives a reload, and the old process ends with it', async (t) => {
+  const server = createServer(NAS)
+  new WebSocketServer({ server }).on('connection', (socket) => socket.on('message', (data) => socket.send(data)))
+  await once(server.listen(SECURE_PORT, tasks.newAddress('chat')), 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  const chat = secure('chat.test', LEAVES)
+  await serve({ chat }, { objects })
+  const socket = new WebSocket('ws://127.0.0.1', { headers: { host: 'chat.test' } })
+  await once(socket, 'open')
+  const before = reloads()
+  await serve({ chat, other: own('http://other.test', { 'proxy-protocol': 'v2' }) }, { objects })
+  t.equal(reloads(), before + 1)
+  socket.send('hello')
+  t.equal(String((await once(socket, 'message'))[0]), 'hello')
+  socket.close()
+  await until(() => workers().length === 1)
+})
+
+t.test('the line of the PROXY protocol comes before the handshake', async (t) => {
+  const address = tasks.newAddress('named')
+  const { seen } = await secureTask(t, address, NAS, true)
+  await serve({ named: secure('named.test', { ...LEAVES, 'proxy-protocol': 'v1' }) }, { objects })
+  for (const from of ['127.0.0.7', '127.0.0.8']) {
+    t.has(await ask('http://named.test', { from }), { status: 200 })
+    t.match(seen.proxyLines.at(-1), `PROXY TCP4 ${from} `)
+  }
+})
+
+t.test('no request fails for a task that has crashed, and none with a body is sent twice', async (t) => {
+  // So many that a request would run out of time if each took seconds to refuse.
+  for (let count = 0; count < 4; count++) tasks.newAddress('pair')
+  const { server } = await secureTask(t, tasks.newAddress('pair'), NAS)
+  await serve({ pair: secure('pair.test', LEAVES) }, { objects })
+  for (let count = 0; count < 12; count++)
+    for (const asked of [{}, { method: 'POST', body: 'x' }])
+      t.has(await ask('http://pair.test', asked), { status: 200 })
+  let count = 0
+  server.removeAllListeners('request').on('request', ({ socket }) => {
+    count++
+    socket.destroy()
+  })
+  t.has(await ask('http://pair.test', { method: 'POST', body: 'x' }), { status: 502 })
+  t.equal(count, 1)
+})
