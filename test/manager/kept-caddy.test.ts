@@ -3,17 +3,14 @@
 import t, { type Test } from 'tap'
 import { PROXY } from '../../src/api/settings/proxy.ts'
 import type { ProxyReport, ServiceSpec } from '../../src/api/spec.ts'
-import { SeededRandom } from '../../src/lib/random.ts'
 import { isUnsupportedCaddy } from '../../src/manager/http/kept-caddy.ts'
 import { programOf } from '../../src/manager/http/proxy-service.ts'
-import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { proxyHints } from '../../src/manager/problems/proxy-hints.ts'
 import { updateProblem } from '../../src/manager/problems/updates.ts'
 import { keepingOpenUpdate } from '../../src/manager/specs/open-update.ts'
 import { withRoutesChecked } from '../../src/manager/specs/route-checks.ts'
-import { aConfig } from '../support/objects.ts'
 import { CADDY, HAPROXY, isHaproxy, ProxyCluster } from './support/proxy-cluster.ts'
-import { replicatedSpec, withImage } from './support/small-cluster.ts'
+import { withImage } from './support/small-cluster.ts'
 
 const IMAGE = PROXY.image.label
 const everywhere = (image: string) => ({ n1: image, n2: image, n3: image })
@@ -60,35 +57,6 @@ t.test("level 18 replaces Caddy and its command, and keeps a user's changes", as
   t.has(world.proxy.spec.TaskTemplate, own)
   const rolledBack = { ...world.proxy, spec: world.proxy.previousSpec! }
   t.throws(() => withRoutesChecked(cluster.store, rolledBack, world.proxy.spec), /only the cluster labels/)
-})
-
-t.test('Caddy stays for a route that HAProxy could not verify, until the route or the image changes', async (t) => {
-  const now = { nowMs: Date.UTC(2027, 0), random: new SeededRandom(1) }
-  const root = newWebRoot('own', now)
-  const leaf = newHostCertificate(root, 'nas.test', now).certPem.match(/^.*?END CERTIFICATE-+\n/s)![0]
-  const labels = (more: Record<string, string>) => ({
-    'io.swarmctl.http': 'http://nas.test',
-    'io.swarmctl.http.protocol': 'https',
-    ...Object.fromEntries(Object.entries(more).map(([key, value]) => [`io.swarmctl.http.${key}`, value])),
-  })
-  for (const [blocking, mended] of [
-    [{ 'tls-ca': 'leaf' }, { 'tls-ca': 'chain' }],
-    [{ 'tls-name': '10.0.0.9' }, { 'tls-name': 'nas.test', 'tls-ca': 'root' }],
-    [{ 'tls-ca': 'leaf' }, undefined],
-  ] as const) {
-    const { world, cluster, after, ids, hints } = await start(t)
-    for (const [Name, pem] of Object.entries({ leaf, root: root.certPem, chain: leaf + root.certPem }))
-      await cluster.write([{ kind: 'create', object: aConfig(Name, { spec: { Name, Data: btoa(pem) } }) }])
-    await after(cluster.create('nas', replicatedSpec(0, { Labels: labels(blocking) })))
-    const before = ids()
-    await after(world.raiseLevel())
-    t.same([ids(), world.images], [before, everywhere(CADDY)])
-    t.match(hints(), [{ Summary: 'could not verify the certificate of nas', Command: `${IMAGE}=${HAPROXY}` }])
-    await after(
-      mended ? cluster.update('nas', (spec) => ({ ...spec, Labels: labels(mended) })) : world.setLabel(IMAGE, HAPROXY),
-    )
-    t.same([world.images, hints()], [everywhere(HAPROXY), []])
-  }
 })
 
 t.test('with ports in host mode, Caddy serves on until the user accepts a gap', async (t) => {

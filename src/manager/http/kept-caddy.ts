@@ -5,7 +5,7 @@
 import { hasFeature, LEVELS, requireLevel } from '../../api/feature-levels.ts'
 import { type HttpSettings, httpSettings } from '../../api/http/proxy-settings.ts'
 import { PROXY_FOLDER, PROXY_START_FILE } from '../../api/http/site.ts'
-import type { Node, Service } from '../../api/objects.ts'
+import type { Node } from '../../api/objects.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
 import type { ContainerSpec, SwarmSpec } from '../../api/spec.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
@@ -14,7 +14,6 @@ import { compareVersions } from '../../lib/text/compare-versions.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import type { StoreView } from '../store/types.ts'
 import { nodeMeets, serviceConstraints } from '../tasks/constraint.ts'
-import { unverifiableServices } from './unverifiable-routes.ts'
 
 /** What the proxy's tasks run. */
 export type Program = Pick<ContainerSpec, 'Image' | 'Command'>
@@ -23,7 +22,7 @@ export type Program = Pick<ContainerSpec, 'Image' | 'Command'>
 const CADDY_IMAGE = 'caddy:2.11.3'
 const FORMER_DEFAULT_IMAGES: readonly string[] = ['caddy:2.11', 'caddy:2.11.2', CADDY_IMAGE]
 const CADDY_COMMAND: readonly string[] = ['caddy', 'run', '--config', `${PROXY_FOLDER}/${PROXY_START_FILE}`]
-export const MAX_NAMES = 8
+const MAX_NAMES = 8
 
 export const OLD_NODES_ADVICE = `upgrade swarmd there, drain or remove such a node, or leave it out with the cluster label ${PROXY.placement.label}`
 
@@ -42,8 +41,7 @@ export function wantedProgram(
   const isReady = hasFeature(view.cluster(), 'haproxy') && blockingNodes(view, settings, current).length === 0
   const named = isReady && isUnsupportedCaddy(settings.image) ? undefined : settings.image
   const kept = FORMER_DEFAULT_IMAGES.find((former) => former === current?.Image)
-  const mayChange = isReady && (isServing || !kept) && blockingServices(view, current).length === 0
-  const Image = named ?? (mayChange ? PROXY.image.byDefault : (kept ?? CADDY_IMAGE))
+  const Image = named ?? (isReady && (isServing || !kept) ? PROXY.image.byDefault : (kept ?? CADDY_IMAGE))
   if (current && Image === current.Image) return current
   // If the name tells nothing, the trial on an old node does.
   const isForOldNodes = isNamed('caddy', Image) || !(isReady || isNamed('haproxy', Image))
@@ -63,11 +61,6 @@ export function blockingNodes(view: StoreView, settings: HttpSettings, current: 
   const nodes = suitableNodes(view, settings).filter(({ spec }) => spec.Availability !== 'drain')
   const old = nodes.filter(isOldNode)
   return current && !suitsOldNodes(current) && old.length < nodes.length ? [] : old
-}
-
-/** The services for which a former default stays, because HAProxy would break their routes. A label that names an image overrules them. */
-export function blockingServices(view: StoreView, current: Program | undefined): readonly Service[] {
-  return FORMER_DEFAULT_IMAGES.includes(current?.Image ?? '') ? unverifiableServices(view) : []
 }
 
 export function suitsOldNodes({ Command = [] }: Program): boolean {

@@ -5,13 +5,10 @@ import { httpSettings } from '../../api/http/proxy-settings.ts'
 import type { Service } from '../../api/objects.ts'
 import type { HintJson } from '../../api/observe/problems.ts'
 import { PROXY } from '../../api/settings/proxy.ts'
-import { someOf } from '../../lib/text/some-of.ts'
 import {
   blockingNodes,
-  blockingServices,
   isUnsupportedCaddy,
   leftOutNodes,
-  MAX_NAMES,
   namesOf,
   OLD_NODES_ADVICE,
   suitsOldNodes,
@@ -40,24 +37,12 @@ function waitHints(view: StoreView, proxy: Service): readonly HintJson[] {
         Command: command('node', 'ls'),
       },
     ]
-  if (settings.image !== undefined) return []
-  const Command = command('swarm', 'update', '--label-add', `${label}=${byDefault}`)
-  const services = blockingServices(view, programOf(proxy.spec)).map(({ spec }) => spec.Name ?? '')
-  if (services.length > 0)
-    return [
-      {
-        Summary: `the proxy stays Caddy, because ${byDefault} could not verify the certificate of ${someOf(services, MAX_NAMES)}`,
-        Advice:
-          'Put the issuer of that certificate into tls-ca, and a name of it, not an address, into tls-name. To change the proxy anyway, name the image; such a route then answers 502.',
-        Command,
-      },
-    ]
-  if (proxyNodes(view).length > 0) return []
+  if (settings.image !== undefined || proxyNodes(view).length > 0) return []
   return [
     {
       Summary: `the proxy changes to ${byDefault} only while a Caddy serves, to which it could return`,
       Advice: 'To change it without that way back, name the image.',
-      Command,
+      Command: command('swarm', 'update', '--label-add', `${label}=${byDefault}`),
     },
   ]
 }
