@@ -91,6 +91,7 @@ t.test('a right certificate is accepted, and a task with a wrong one gets no byt
     t.equal(seen.bytes, 0, title)
   }
   await until(() => log().some((line) => line.endsWith('or its certificate is invalid for other.test')))
+  t.notMatch(log().join('\n'), /ignored for|ALERT/, 'HAProxy has nothing to say against the configuration')
 })
 
 t.test('an IPv6 address counts in any spelling', async (t) => {
@@ -123,14 +124,17 @@ t.test('visitors share a connection, but no route with another name uses it, and
 
 t.test('a large body and a stream pass in both directions', async (t) => {
   await secureTask(t, tasks.newAddress('stream'), NAS)
-  await serve({ stream: secure('stream.test', LEAVES) }, { objects })
-  const upload = request({ host: '127.0.0.1', method: 'POST', agent: false, headers: { host: 'stream.test' } })
-  upload.write('first')
-  const [answer] = (await once(upload, 'response')) as [IncomingMessage]
-  t.equal(String((await once(answer, 'data'))[0]), 'first')
-  const body = '0123456789'.repeat(1_000_000)
-  upload.end(body)
-  t.ok((await text(answer)) === body)
+  // With a limit, the body also passes the relay.
+  for (const options of [LEAVES, { ...LEAVES, 'max-body': '100MB' }]) {
+    await serve({ stream: secure('stream.test', options) }, { objects })
+    const upload = request({ host: '127.0.0.1', method: 'POST', agent: false, headers: { host: 'stream.test' } })
+    upload.write('first')
+    const [answer] = (await once(upload, 'response')) as [IncomingMessage]
+    t.equal(String((await once(answer, 'data'))[0]), 'first')
+    const body = '0123456789'.repeat(1_000_000)
+    upload.end(body)
+    t.ok((await text(answer)) === body)
+  }
 })
 
 t.test('gRPC reaches the task over HTTP/2, and gets its trailers', async (t) => {

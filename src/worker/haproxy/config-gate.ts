@@ -34,6 +34,7 @@ const FRONTEND = `frontend gate
 const KNOCK = `listen knock
   ${TCP}
   bind ${socket('knock.sock')} accept-proxy
+  no option idle-close-on-response
   retries 0
   tcp-response content lua.knocked
   server task 0.0.0.0:0`
