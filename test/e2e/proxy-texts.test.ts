@@ -124,6 +124,22 @@ t.test('each regular expression that labels may have compiles, and matches as in
   t.same(differing, [])
 })
 
+t.test('after a replacement, an expression still sees the sign before its next match', async (t) => {
+  const cases = [
+    [String.raw`\ba`, '/aa-a', '/Xa-X'],
+    [String.raw`a|\Bb`, '/ab-b', '/XX-b'],
+    [String.raw`[a-z]+\.php`, '/a.phpb.php', '/XX'],
+    ['^/|a', '//a/', '/X/X/'],
+  ] as const
+  await load(
+    cases.map(([regex], at) => siteOf(`r${at}.test`, [routeOf({ steps: [{ kind: 'replace-path', regex, to: 'X' }] })])),
+  )
+  for (const [at, [regex, path, replaced]] of cases.entries()) {
+    await ask(`http://r${at}.test${path}`)
+    t.equal(tasks.received.at(-1)?.url, replaced, regex)
+  }
+})
+
 t.test('an expression that takes too many steps lets no request past its guard', async (t) => {
   const guarded = routeOf({
     when: [{ kind: 'path', regex: '^/(a+)+[bc]$|!' }],

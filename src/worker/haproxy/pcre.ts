@@ -17,20 +17,19 @@ const LEADING_RUN = new RegExp(String.raw`^(?:${SET}[*+]|\(${SET}[*+]\??\)(?![*+
  * The result also matches if `regex` does not, but then without groups. HAProxy reports too many steps as no match, and a guard must be
  * able to tell the two apart.
  * @param groups the numbers of the groups that are needed
- * @param isAtStart false: for the rest of a text after a match, where `^` must not match again
+ * @param isAtStart false: for the rest of a text after a match. The sign before that rest must come first, for `\b` and `^`.
  */
 export function pcreOf(regex: string, groups: readonly number[] = [], isAtStart = true): Pcre {
   const capturing = (wanted: number): string => {
     let count = 0
     const body = regex.replace(TOKEN, (token) => {
       if (token === '(' || token.startsWith('(?P<')) return ++count === wanted ? '(' : '(?:'
-      if (token === '^' || token === '\\A') return isAtStart ? token : '(?!)'
       // In PCRE2, `$` also matches before a final line feed.
       if (token === '$') return '\\z'
       return token.startsWith('[') ? classOf(token) : token
     })
     // PCRE2 does not count the steps of a repeat that it has made possessive.
-    return `(*NO_AUTO_POSSESS)(*LIMIT_MATCH=${MAX_STEPS})^(?:((?s:.*?))${startTest(regex)}(${body})|)`
+    return `(*NO_AUTO_POSSESS)(*LIMIT_MATCH=${MAX_STEPS})^${isAtStart ? '' : '(?s:.)'}(?:(|(?s:.+?)${startTest(regex)})(${body})|)`
   }
   const each = Object.fromEntries(groups.map((group) => [group, capturing(group)]))
   return { first: capturing(0), ...(groups.length > 0 && { groups: each }) }

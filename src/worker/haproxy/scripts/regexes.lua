@@ -28,12 +28,14 @@ end
 function regexes.replace(step, text)
   local parts, regex, rest, follows_match = {}, step.regex, text, false
   while true do
-    local match, before = regexes.find(regex, rest)
+    -- `step.later` needs the sign before the rest too.
+    local searched = text:sub(-#rest - 1)
+    local match, before = regexes.find(regex, searched)
     if not match then break end
     -- Go ignores an empty match right after another one.
     if not (follows_match and match == '' and before == '') then
       local values = {}
-      for group, pattern in pairs(regex.groups or {}) do values['$' .. group] = groups(regex, pattern, rest)[4] or '' end
+      for group, pattern in pairs(regex.groups or {}) do values['$' .. group] = groups(regex, pattern, searched)[4] or '' end
       parts[#parts + 1] = before .. step.to:gsub('%$%d', values)
     end
     regex, rest, follows_match = step.later, rest:sub(#before + #match + 1), match ~= ''
