@@ -192,6 +192,11 @@ quickTest('compress=off leaves an answer as it is', async (t) => {
   t.has(await ask('https://a.test/', gzip()), { body: TEXT, headers: { 'content-length': String(TEXT.length) } })
 })
 
+quickTest('no-transform from a label leaves an answer as it is', async (t) => {
+  await serve({ files: routed('a.test', { 'response-header.Cache-Control': 'public, No-Transform' }) })
+  t.has(await ask('https://a.test/', gzip()), { body: TEXT, headers: { 'cache-control': 'public, No-Transform' } })
+})
+
 quickTest('strip-prefix strips every path that its route matches', async (t) => {
   await serve({ web: routed('a.test/api/v1.k', { 'strip-prefix': 'on' }) })
   const starts = [

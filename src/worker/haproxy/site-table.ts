@@ -42,27 +42,30 @@ export function siteFile(site: Site): SiteFile {
     ...(!serviceId && { name: new URL(origin).hostname, isOutside: true }),
     origin,
   })
-  const backendData = (backend: Backend, route: string, sticky: string | undefined): LuaValue => ({
+  const backendData = (backend: Backend, route: SiteRoute, sticky: string | undefined): LuaValue => ({
     ...target(backend),
     // fields of the access log, each after a comma
     logged: JSON.stringify({
-      route,
+      route: route.url,
       service: backend.external ? `${backend.service} ${backend.external}` : backend.service,
     }).replace(/^\{(.*)\}$/, ',$1'),
-    compresses: backend.compress ?? true,
+    compresses: (backend.compress ?? true) && !forbidsTransform(route),
     hidesHost: backend.hidesHost,
     outsideHost: backend.external && ownHost(backend.external, backend),
     // Services can share a host, so each gets its own cookie, unless the user has chosen a name.
     cookie: sticky === STICKY_COOKIE ? `${sticky}_${backend.serviceId.slice(0, 12)}` : sticky,
   })
   const routeData = (route: SiteRoute): object => {
-    const { url, backend, canary } = route
+    const { backend, canary } = route
     // Both must be sticky if either is. Otherwise all clients would end up at the one that sets a cookie.
     const sticky = backend.sticky ?? canary?.backend.sticky
     return {
       steps: stepsData(route, peer),
-      backend: backendData(backend, url, sticky),
-      canary: canary && { percent: canary.percent, backend: backendData(canary.backend, url, sticky && STICKY_COOKIE) },
+      backend: backendData(backend, route, sticky),
+      canary: canary && {
+        percent: canary.percent,
+        backend: backendData(canary.backend, route, sticky && STICKY_COOKIE),
+      },
     }
   }
   const rulesFor = (scheme: SiteRoute['scheme']): LuaValue => {
@@ -116,6 +119,12 @@ function targetData(
     isGated: gate && true,
     namesClient: proxyProtocol !== undefined,
   }
+}
+
+/** HAProxy decides on compression before the script sets the route's headers. */
+function forbidsTransform({ steps }: SiteRoute): boolean {
+  const headers = steps.flatMap((step) => (step.kind === 'headers' ? step.response : []))
+  return headers.some(({ name, value }) => name.toLowerCase() === 'cache-control' && /\bno-transform\b/i.test(value))
 }
 
 /** The Host header that names an outside host itself. */
