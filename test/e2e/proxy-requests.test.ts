@@ -197,6 +197,20 @@ quickTest('no-transform from a label leaves an answer as it is', async (t) => {
   t.has(await ask('https://a.test/', gzip()), { body: TEXT, headers: { 'cache-control': 'public, No-Transform' } })
 })
 
+quickTest('a client gets no header that the task names in Connection', async (t) => {
+  const headers = { connection: 'close, X-Hop, Content-Length', 'x-hop': '1', 'x-kept': '1', 'content-length': 2 }
+  await tasks.start('hop', (_, response) => response.writeHead(200, headers).end('ok'))
+  await serve({ hop: routed('a.test') })
+  // The later ones take a shortcut.
+  for (let count = 0; count < 8; count++) {
+    const { headers: got, body } = await ask('https://a.test/')
+    t.same(
+      [got.connection, got['x-hop'], got['x-kept'], got['content-length'], body],
+      ['close', undefined, '1', '2', 'ok'],
+    )
+  }
+})
+
 quickTest('strip-prefix strips every path that its route matches', async (t) => {
   await serve({ web: routed('a.test/api/v1.k', { 'strip-prefix': 'on' }) })
   const starts = [

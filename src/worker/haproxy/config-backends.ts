@@ -45,6 +45,7 @@ export const FORWARD = `# for bytes above 127 in a URL; the script checks what e
   http-request set-dst-port var(txn.port)
   use_backend %[var(txn.backend)]
   default_backend newer
+  http-response lua.remove_hop_headers if { res.fhdr(connection) -m found } !{ status 101 }
   http-after-response set-status 502 if { status 503 } { txn.sess_term_state -m str SC sC }`
 
 /** For a request that has passed the relay, which tells the address that it has reached in a header. */

@@ -4,6 +4,9 @@ local logs = require('logs')
 
 local answers = {}
 
+-- A client could not read the body without these.
+local FRAMING = { ['content-length'] = true, ['transfer-encoding'] = true, ['content-encoding'] = true }
+
 -- `headers` has a list of values for each name.
 function answers.text(status, text, headers)
   headers = headers or {}
@@ -52,6 +55,16 @@ function answers.edit(request)
       http:res_del_header(edit.name)
     end
   end
+end
+
+-- HAProxy passes on the headers that a task names in Connection, although they concern only its connection to the proxy.
+function answers.remove_hop_headers(txn)
+  for _, line in pairs(txn.http:res_get_headers().connection) do
+    for name in line:lower():gmatch('[^%s,]+') do
+      if not FRAMING[name] then txn.http:res_del_header(name) end
+    end
+  end
+  txn.http:res_del_header('connection')
 end
 
 -- Ends the action. HAProxy runs the rules for an answer at once, and would enter the running script again, so the changes are made here.

@@ -56,6 +56,8 @@ action('relay', 'http-req', new_state, function(request)
   return forward.relay(request)
 end)
 
+core.register_action('remove_hop_headers', { 'http-res' }, answers.remove_hop_headers)
+
 core.register_fetches('judge', function(txn)
   forward.judge(txn, known_state(txn))
   return 'any'
