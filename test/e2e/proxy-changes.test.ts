@@ -211,3 +211,11 @@ t.test('an untidy host finds no route and no key', async (t) => {
   await ask('http://a.test', { headers: { 'swarmctl-entry': 'x' } })
   t.notOk(tasks.received.at(-1)?.headers['swarmctl-entry'])
 })
+
+t.test('a request finds the one task that listens, however many refuse it', async (t) => {
+  // So many that a request would run out of time if each took seconds to refuse.
+  for (let count = 0; count < 8; count++) tasks.newAddress('sparse')
+  const { name } = await tasks.start('sparse')
+  await serve({ sparse: own(`http://sparse.test:${TASK_PORT}`) })
+  for (let count = 0; count < 8; count++) t.match((await ask('http://sparse.test')).body, `"task":"${name}"`)
+})

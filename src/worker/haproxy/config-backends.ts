@@ -1,7 +1,7 @@
 // The sections of HAProxy's configuration that reach tasks: a back end for each transport, and the relay for a second attempt.
 
 import { throughGate } from './config-gate.ts'
-import { FOREVER, found, lines, PROGRAM_FOLDER, socket } from './config-words.ts'
+import { FOREVER, found, lines, PROGRAM_FOLDER, socket, TCP } from './config-words.ts'
 import { proxyProtocolOption, rootsPath, type Transport } from './transports.ts'
 
 /** The type of the field of the PROXY protocol in which a request tells the relay where it must go. */
@@ -79,6 +79,15 @@ backend newer
   retries 0
   ${FROM_RELAY}
   ${relayServer('relay')}`
+
+/** Tells the script whether a task listens. The script's own sockets try a closed port for three seconds. */
+export const KNOCK = `listen knock
+  ${TCP}
+  bind ${socket('knock.sock')} accept-proxy
+  no option idle-close-on-response
+  retries 0
+  tcp-response content lua.knocked
+  server task 0.0.0.0:0`
 
 /** Ranges count the plain bytes. HAProxy would make the tag a weak one; with the mark, `ETAG_RULES` can give the task its own back. */
 const COMPRESSION = `filter compression

@@ -3,16 +3,13 @@
 // check. So such a request goes in clear to the gate, which makes the TLS connection and holds all bytes until scripts/gate.lua agrees.
 
 import { createHash } from 'node:crypto'
-import { FOREVER, found, lines, socket } from './config-words.ts'
+import { FOREVER, found, lines, socket, TCP } from './config-words.ts'
 import { proxyProtocolOption, rootsPath, type Transport } from './transports.ts'
 
 /** The type of the field of the PROXY protocol that has `BACKEND|ADDRESS|NAME`. */
 const ORDER_FIELD = '0xE1'
 /** The request is written before the handshake, so the task cannot choose the protocol. */
 const PROTOCOLS = { h1: 'http/1.1', h2: 'h2' } as const
-const TCP = `mode tcp
-  no option http-drop-request-trailers
-  timeout server-fin 1s`
 
 /** HAProxy goes on without a filter that has failed to start, so a connection gets a back end only if the filter has said that it holds. */
 const FRONTEND = `frontend gate
@@ -30,18 +27,9 @@ const FRONTEND = `frontend gate
   tcp-request content set-dst var(txn.order),field(2,|)
   use_backend %[var(txn.order),field(1,|)] if ${found('held')}`
 
-/** Tells the script whether a task listens. The script's own sockets try a closed port for three seconds. */
-const KNOCK = `listen knock
-  ${TCP}
-  bind ${socket('knock.sock')} accept-proxy
-  no option idle-close-on-response
-  retries 0
-  tcp-response content lua.knocked
-  server task 0.0.0.0:0`
-
 export function gateSections(transports: readonly Transport[]): readonly string[] {
   const gated = transports.filter(({ gate }) => gate)
-  return gated.length > 0 ? [FRONTEND, KNOCK, ...gated.flatMap(gateBackends)] : []
+  return gated.length > 0 ? [FRONTEND, ...gated.flatMap(gateBackends)] : []
 }
 
 /** The address and options of a server that reaches tasks through the gate. */

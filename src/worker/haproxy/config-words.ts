@@ -15,6 +15,11 @@ export const VERSION_MAP = 'version.map'
 /** HAProxy has no value for "no limit" that a single request can take on. */
 export const FOREVER = '24d'
 
+/** The first lines of a section that passes bytes on to a task. */
+export const TCP = `mode tcp
+  no option http-drop-request-trailers
+  timeout server-fin 1s`
+
 export function socket(name: string): string {
   return `unix@${PROXY_FOLDER}/${name}`
 }

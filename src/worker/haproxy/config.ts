@@ -6,7 +6,7 @@ import { PROXY_FOLDER } from '../../api/http/site.ts'
 import { MAX_LIMITS } from '../../api/routes/route.ts'
 import { PASSWORD_SOCKET } from '../proxy/password-sockets.ts'
 import { PROBE_SOCKET } from '../proxy/probe.ts'
-import { backends, ETAG_RULES, FAILURES, FORWARD, RELAY, WARN } from './config-backends.ts'
+import { backends, ETAG_RULES, FAILURES, FORWARD, KNOCK, RELAY, WARN } from './config-backends.ts'
 import { gateSections } from './config-gate.ts'
 import { SHORTCUT_ANSWER, SHORTCUT_REQUEST } from './config-shortcut.ts'
 import {
@@ -46,6 +46,7 @@ export function configFiles(options: ConfigOptions): ReadonlyMap<string, string>
     visitors(options),
     ...balancers(options),
     RELAY,
+    KNOCK,
     CHECKS,
     ...transports.flatMap(backends),
     ...gateSections(transports),

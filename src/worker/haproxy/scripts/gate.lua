@@ -6,9 +6,6 @@ local certificates = require('certificates')
 local gate = {}
 
 local RECHECK_MS = 1
-local KNOCK_SOCKET = 'unix@/run/swarmctl/knock.sock'
--- above the configuration's time for a connection
-local KNOCK_SECONDS = 3
 
 local Holder = { id = 'hold' }
 Holder.__index = Holder
@@ -38,21 +35,6 @@ end
 
 function gate.is_certified(txn)
   return certificates.certifies(txn.f:ssl_s_der(), txn:get_var('txn.name'), os.date('!%Y%m%d%H%M%SZ'))
-end
-
-function gate.knocked(txn)
-  txn.res:send('y')
-end
-
--- Whether the address accepts a connection.
-function gate.knock(address, port)
-  local socket = core.tcp()
-  socket:settimeout(KNOCK_SECONDS)
-  local source = address:find(':', 1, true) and 'TCP6 ::' or 'TCP4 0.0.0.0'
-  local line = ('PROXY %s %s 0 %s\r\n'):format(source, address, port)
-  local is_open = socket:connect(KNOCK_SOCKET) and socket:send(line) and socket:receive(1)
-  socket:close()
-  return is_open
 end
 
 return gate

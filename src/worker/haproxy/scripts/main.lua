@@ -8,6 +8,7 @@ local requests = require('requests')
 local routes = require('routes')
 local shortcuts = require('shortcuts')
 local steps = require('steps')
+local tasks = require('tasks')
 
 collectgarbage('generational')
 
@@ -57,6 +58,7 @@ action('relay', 'http-req', new_state, function(request)
 end)
 
 core.register_action('remove_hop_headers', { 'http-res' }, answers.remove_hop_headers)
+core.register_action('knocked', { 'tcp-res' }, tasks.knocked)
 
 core.register_fetches('judge', function(txn)
   forward.judge(txn, known_state(txn))
@@ -69,7 +71,6 @@ end)
 
 core.register_converters('warn', logs.warn_of_ending)
 
-core.register_action('knocked', { 'tcp-res' }, gate.knocked)
 core.register_fetches('expects_address', gate.expects_address)
 core.register_fetches('is_certified', gate.is_certified)
 core.register_converters('warn_of_gate', logs.warn_of_gate)

@@ -3,7 +3,6 @@
 
 local addresses = require('addresses')
 local dns = require('dns')
-local gate = require('gate')
 
 local tasks = {}
 
@@ -11,7 +10,9 @@ local tasks = {}
 local KEEP_MS = 100
 local ANSWER_MS = 5000
 local RETRY_MS = 100
-local CONNECT_SECONDS = 2
+local KNOCK_SOCKET = 'unix@/run/swarmctl/knock.sock'
+-- above the configuration's time for a connection
+local KNOCK_SECONDS = 3
 -- how long a request waits for a task that accepts it
 local WAIT_MS = 5000
 
@@ -95,10 +96,17 @@ function tasks.addresses(target, names)
   return found
 end
 
+-- For KNOCK in config-backends.ts.
+function tasks.knocked(txn)
+  txn.res:send('y')
+end
+
 local function accepts(address, port)
   local socket = core.tcp()
-  socket:settimeout(CONNECT_SECONDS)
-  local is_open = socket:connect(addresses.with_port(address, port))
+  socket:settimeout(KNOCK_SECONDS)
+  local source = address:find(':', 1, true) and 'TCP6 ::' or 'TCP4 0.0.0.0'
+  local line = ('PROXY %s %s 0 %s\r\n'):format(source, address, port)
+  local is_open = socket:connect(KNOCK_SOCKET) and socket:send(line) and socket:receive(1)
   socket:close()
   return is_open
 end
@@ -122,7 +130,7 @@ function tasks.await(target, names, first, last)
   while true do
     local all = tasks.addresses(target, names)
     for _, address in ipairs(in_turn(all, target.isOutside, first, last)) do
-      if (target.isGated and gate.knock or accepts)(address, target.port) then return address end
+      if accepts(address, target.port) then return address end
       if now_ms() >= until_ms then break end
     end
     if now_ms() >= until_ms then return nil, all[1] ~= nil end
