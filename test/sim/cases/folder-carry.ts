@@ -6,7 +6,6 @@ import type { Task } from '../../../src/api/objects.ts'
 import type { MountSpec, ServiceSpec } from '../../../src/api/spec.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { CarryPlanJson, CarryRequest } from '../../../src/api/volumes/carry.ts'
-import { removeService } from '../../../src/manager/control/services/services.ts'
 import { startService, stopService } from '../../../src/manager/control/services/stop-service.ts'
 import { carryData, planCarries } from '../../../src/manager/control/stacks/carry-data.ts'
 import { moveVolume } from '../../../src/manager/control/volumes/volumes.ts'
@@ -14,6 +13,7 @@ import { foldersOfStack } from '../../../src/manager/tasks/compose-folders.ts'
 import type { Write } from '../machine/simulated-volumes.ts'
 import type { CaseNode } from './case-node.ts'
 import type { CarryStep } from './folder-case.ts'
+import type { FolderGuard } from './folder-guard.ts'
 import { has } from './folder-ledger.ts'
 import { companySpec, mainSpec, OF_UP } from './folder-specs.ts'
 import { deploy } from './folder-steps.ts'
@@ -28,13 +28,16 @@ export class FolderCarry {
   readonly #world: FolderWorld
   /** the node on which Compose has run */
   readonly #home: CaseNode
+  readonly #guard: FolderGuard
   readonly #writes: Write[] = []
   /** the side that the last answered carry has left; undefined while a request may have changed that */
   #outdated: string | undefined
 
-  constructor(world: FolderWorld) {
+  constructor(world: FolderWorld, guard: FolderGuard) {
     this.#world = world
+    this.#guard = guard
     this.#home = world.cluster.nodes.at(-1)!
+    guard.lacksData = () => this.#writes.some((write) => !has(this.#home.folders.at(world.source), write))
     for (const node of world.cluster.nodes) {
       node.volumes.onStart = (task) => this.#starts(node, task)
       node.volumes.onWrite = (_, write) => this.#writes.push(write)
@@ -58,6 +61,7 @@ export class FolderCarry {
     const running = world.cluster.nodes.flatMap(({ volumes }) => [...volumes.running.values()])
     const idle = this.#specs(false).find(({ Name }) => !running.some(({ serviceName }) => serviceName === Name))
     if (refusal || idle) world.breach('carry-ends', refusal || `${idle?.Name} does not run`)
+    await this.#guard.leave()
   }
 
   /** What `up` reads from the stack's record. */
@@ -79,7 +83,7 @@ export class FolderCarry {
     const world = this.#world
     if (before === 'drain') await world.updateNode(this.#home.name, { Availability: 'drain' })
     if (before === 'roll back') await this.#deploy(!this.#isInVolume)
-    if (before.startsWith('down')) await this.#forServices('rm', removeService)
+    if (before.startsWith('down')) await this.#guard.down()
     await this.#work()
     if (before === 'drain') await world.updateNode(this.#home.name, { Availability: 'active' })
     if (!before.endsWith('lose the disk')) return
@@ -98,6 +102,7 @@ export class FolderCarry {
     const Writers = Services.filter((name) => name !== 'shop_reader')
     const sides = { Name: './data', Path, NodeID: this.#home.name, IsFile: false, Volume: VOLUME, IsToVolume }
     const request = { Carries: [{ ...sides, Labels, Writers, KeepsFolder: false, LeavesVolume: false }], Services }
+    if (cluster.store.servicesOfStack('shop').length === 0) await this.#guard.up()
     let plans: readonly CarryPlanJson[] = []
     const unplanned = await world.command(`up: plan ${IsToVolume ? 'data' : 'folder'}`, async () => {
       plans = await planCarries(cluster.maintenance(), 'shop', request)
@@ -178,10 +183,7 @@ export class FolderCarry {
       else await deploy(world, spec)
   }
 
-  async #forServices(
-    verb: string,
-    change: typeof removeService | typeof stopService | typeof startService,
-  ): Promise<void> {
+  async #forServices(verb: string, change: typeof stopService | typeof startService): Promise<void> {
     const world = this.#world
     for (const { id, spec } of world.cluster.store.servicesOfStack('shop'))
       await world.command(`service ${verb} ${spec.Name}`, () => change(world.cluster.request(), id))

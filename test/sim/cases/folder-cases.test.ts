@@ -24,7 +24,7 @@ function aCase(given: Partial<FolderCase>, ...kinds: readonly FolderStep['kind']
 }
 
 /** `make test` runs this many of the cases, and the soak runs the others. */
-const QUICK_CASES = 9
+const QUICK_CASES = 10
 
 const CASES = {
   'any program waits for its folder in a drain, until a printed command': aCase({ ending: 1 }, 'drain'),
@@ -38,6 +38,13 @@ const CASES = {
     'scale to 2',
     'move',
     'drain',
+  ),
+  'the guard against Compose holds from `up` to `down`, also the second time': aCase(
+    { isOfCompose: true },
+    'drain',
+    'power off',
+    'power on',
+    'deploy again',
   ),
   'a job gets no empty volume': aCase({ data: 'volume' }, 'run a job'),
   "a database keeps its image's volume": aCase({ data: 'image volume', program: 'postgres' }, 'crash', 'deploy again'),

@@ -19,6 +19,10 @@ export type FolderCheck =
   | 'carry-keeps-writes'
   /** Once the nodes are repaired, `up` carries the data, and the services run on it. */
   | 'carry-ends'
+  /** From before the first task, Compose cannot start until a `down` says so. Only `--lift-guard` lets it start on outdated data. */
+  | 'guard-holds'
+  /** Compose can start after `down` if its node answers and no data has left, and after `--lift-guard` anyway. */
+  | 'guard-ends'
   /** A job or a reader gets no empty volume in place of one with data. */
   | 'no-stand-in'
   /** No command deletes a folder's files. */
@@ -92,6 +96,13 @@ export class FolderLedger {
         ([name, writes]) => dataName(name) === dataName(last.name) && has(writes, last),
       ),
     )
+  }
+
+  /** Whether another node has a replica's last write to the folder, and `node` has not. */
+  lacksWrite(node: CaseNode, folder: string): boolean {
+    return this.#keys(
+      (one) => one.last.name === folder && this.homesOf(one).length > 0 && !this.homesOf(one).includes(node),
+    ).some((key) => !this.#givenUp.has(key) && !this.#chosen.has(key))
   }
 
   /** `volume rm --force`. Returns a function that takes the act back, for a refusal. */

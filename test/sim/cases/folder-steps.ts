@@ -12,6 +12,7 @@ import { wrapped } from './case.ts'
 import type { CaseNode } from './case-node.ts'
 import { checkBackup } from './folder-backups.ts'
 import { type FolderStep, ties } from './folder-case.ts'
+import type { FolderGuard } from './folder-guard.ts'
 import { FIT, jobSpec, mainSpec } from './folder-specs.ts'
 import { wantedData } from './folder-waits.ts'
 import type { FolderWorld } from './folder-world.ts'
@@ -21,7 +22,11 @@ import { rebalance } from './perform.ts'
 const ALONE_MS = 90_000
 const SILENCE_MS = 330_000
 
-export async function performFolderStep(world: FolderWorld, { kind, node: number }: FolderStep): Promise<unknown> {
+export async function performFolderStep(
+  world: FolderWorld,
+  { kind, node: number }: FolderStep,
+  guard: FolderGuard | undefined,
+): Promise<unknown> {
   const { cluster, clock, ledger, members, source, given } = world
   const homes = ledger.owned.filter(({ service }) => service === world.main).flatMap((one) => ledger.homesOf(one))
   const byData = members.toSorted((a, b) => Number(!homes.includes(a)) - Number(!homes.includes(b)))
@@ -110,7 +115,7 @@ export async function performFolderStep(world: FolderWorld, { kind, node: number
       if (node.isOn) node.powerOff()
       return world.command(`node rm --force ${node.name}`, () => removeNode(cluster.request(), node.name, true))
     case 'deploy again':
-      return redeploy(world, world.main)
+      return guard ? downAndUp(world, guard, number > 0) : redeploy(world, world.main)
     case 'rename':
       return source && redeploy(world, `${world.main}2`)
     case 'run a job':
@@ -139,6 +144,13 @@ async function redeploy(world: FolderWorld, name: string): Promise<void> {
   world.main = name
   const spec = mainSpec(world.given, name)
   await deploy(world, { ...spec, Mode, TaskTemplate: { ...spec.TaskTemplate, Placement } })
+}
+
+async function downAndUp(world: FolderWorld, guard: FolderGuard, isForced: boolean): Promise<void> {
+  const specs = world.cluster.store.servicesOfStack('shop').map(({ spec }) => spec)
+  await guard.down(isForced)
+  await guard.up()
+  for (const spec of specs) await deploy(world, spec)
 }
 
 function scale(world: FolderWorld, Replicas: number): Promise<string> {

@@ -11,6 +11,7 @@ import { updateTo } from '../../../src/manager/store/types.ts'
 import { MOUNT_POINT } from '../machine/simulated-folders.ts'
 import { FolderCarry } from './folder-carry.ts'
 import { FOLDER_CASES, type FolderCase } from './folder-case.ts'
+import { FolderGuard } from './folder-guard.ts'
 import { has } from './folder-ledger.ts'
 import { companySpec, mainSpec } from './folder-specs.ts'
 import { deploy, performFolderStep } from './folder-steps.ts'
@@ -64,16 +65,18 @@ async function play(world: FolderWorld): Promise<void> {
   const work = (): void => {
     for (const { volumes } of cluster.nodes) volumes.work()
   }
-  const carry = given.carries && new FolderCarry(world)
-  await setUp(world)
+  const guard = given.isOfCompose && new FolderGuard(world)
+  const carry = guard && given.carries && new FolderCarry(world, guard)
+  await setUp(world, guard)
   world.hasBegun = true
   work()
   await clock.advance(REPORT_MS)
   if (carry) return carry.play()
   for (const step of given.steps) {
-    await performFolderStep(world, step)
+    await performFolderStep(world, step, guard)
     await clock.advance(step.seconds * 1_000)
     work()
+    guard?.check(`after the step "${step.kind}"`)
     if (world.failure) return
   }
   await endWaits(world)
@@ -81,15 +84,16 @@ async function play(world: FolderWorld): Promise<void> {
   await world.settle()
   world.ledger.checkFolders()
   checkOldFolders(world)
+  await guard?.leave()
 }
 
-async function setUp(world: FolderWorld): Promise<void> {
+async function setUp(world: FolderWorld, guard: FolderGuard | undefined): Promise<void> {
   const { given, cluster, clock } = world
   cluster.start()
   await clock.advance(1_000)
   await setLevel(world, given.level === 'new' ? LEVELS.folderData : OLDEST_LEVEL)
   await world.command('network create net', () => createNetwork(cluster.request(), { Name: 'net' }))
-  if (given.isOfCompose) await moveIn(world)
+  if (guard) await moveIn(world, guard)
   for (const spec of [mainSpec(given, world.main), companySpec(given)]) {
     if (!spec) continue
     const refusal = await deploy(world, spec)
@@ -105,12 +109,13 @@ async function setUp(world: FolderWorld): Promise<void> {
 }
 
 /** The requests of the first `up`. Compose ran on the last node, which a task would not choose by itself. */
-async function moveIn(world: FolderWorld): Promise<void> {
+async function moveIn(world: FolderWorld, guard: FolderGuard): Promise<void> {
   const { cluster, source: Path, main: Service } = world
   const home = cluster.nodes.at(-1)!
   for (const node of cluster.nodes) if (node !== home && Path !== MOUNT_POINT) node.folders.set(Path, undefined)
   const flags = { IsFile: false, IsReadOnly: false, IsLocking: false, IsInVolume: false }
   const Folders = [{ Name: './data', Path, RealPath: Path, NodeID: home.name, FolderID: '', ...flags }]
+  await guard.up()
   const refusal = await world.command('up', async () => {
     await claimVolume(cluster.request(), { Name: Path, Node: home.name, Slots: [{ Service, Slot: 1 }] })
     await noteMovedIn(cluster.request(), 'shop', { Folders })
