@@ -68,6 +68,8 @@ export const LIMITS = {
   composeFolders: 500,
   /** The ranges of ports that Compose had published for one project. */
   composePorts: 1_000,
+  /** The removed services of one project whose label `io.swarmctl.publish-on` is remembered. */
+  rememberedPublishOn: 100,
   /** What the guard against Compose remembers of one project: its networks, and its mounts on all nodes. */
   guardedNetworks: 100,
   guardedMounts: 2_000,

@@ -196,3 +196,18 @@ t.test('`why` names the node of a port, and `node rm` the ports that it closes',
   t.match(why(), [/only on n2, which is not in the cluster$/])
   t.same(openOn(c), [])
 })
+
+t.test("the leader copies the label of a project's service into the stack's record", async (t) => {
+  const c = await moved(t, [PG], [ON_N2], { 'io.swarmctl.first-start': '10m' })
+  await label(c, 'n3')
+  await c.until(() => !!c.store.byName('stack', 'shop')?.movedIn?.PublishOn, 'the record')
+  const PublishOn = [{ Service: 'shop_db', Value: 'n3' }]
+  t.same(c.store.byName('stack', 'shop')?.movedIn, { Ports: [ON_N2], PublishOn })
+})
+
+t.test('the label can name a place for each port, also for one with a chosen number', async (t) => {
+  const c = await moved(t, [PG, { PublishedPort: 432, TargetPort: 1 }, { TargetPort: 80 }])
+  await label(c, '*->80/tcp=n1,432/tcp=n3')
+  const chosen = c.store.byName('service', 'shop_db')?.endpoint?.ports.at(-1)?.PublishedPort
+  t.same([openOn(c), openOn(c, '432/tcp'), openOn(c, `${chosen}/tcp`)], [['n2'], ['n3'], ['n1']])
+})

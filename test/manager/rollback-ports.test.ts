@@ -1,10 +1,12 @@
 // No kind of rollback changes the nodes on which a service's ports are open.
 
 import t from 'tap'
+import { limitedPorts } from '../../src/api/projects/limited-ports.ts'
 import { rollbackSpec } from '../../src/api/revisions/rollback-spec.ts'
 import { updateOf } from '../../src/api/revisions/update-of.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { updateService } from '../../src/manager/control/services/services.ts'
+import { limitedPortsOf } from '../../src/manager/tasks/port-nodes.ts'
 import { ReleasedStack, shopService } from './support/released-stack.ts'
 
 const LABEL = 'io.swarmctl.publish-on'
@@ -68,4 +70,30 @@ t.test('ports that are all closed now return with their limit', async (t) => {
   for (const now of [undefined, 'every-node'])
     t.equal(rollbackSpec(web('ok', 'n1'), web('ok', now, { EndpointSpec: {} })).Labels?.[LABEL], 'n1')
   t.equal(rollbackSpec(web('ok'), web('ok', 'n1', { EndpointSpec: {} })).Labels?.[LABEL], 'n1')
+})
+
+const WITH_ADMIN: ServiceSpec = {
+  EndpointSpec: { Ports: [80, 9000].map((one) => ({ PublishedPort: one, TargetPort: one, PublishMode: 'host' })) },
+}
+
+const limitsIn = (limited: ReturnType<typeof limitedPorts>): readonly string[] =>
+  limited.flatMap(({ ports, pins }) => ports.map(({ PublishedPort }) => `${PublishedPort} on ${pins[0]!.name}`))
+
+t.test('a port that returns beside an open one gets its limit back, and the open one stays open', async (t) => {
+  for (const now of [undefined, 'every-node']) {
+    const shop = await ReleasedStack.start(t)
+    for (const spec of [web('ok:v1', 'n1', WITH_ADMIN), web('ok:v2', now)]) await shop.deploy([spec])
+    await shop.rollBack()
+    const { spec } = shop.service('web')
+    t.same(limitsIn(limitedPortsOf(shop.cluster.store, spec, spec.EndpointSpec!.Ports!)), ['9000 on n1'])
+    await shop.update('web', (own) => ({ ...own, Labels: { ...own.Labels, 'com.example': 'the label is valid' } }))
+  }
+})
+
+t.test("a port from Compose returns to Compose's node, although the others were opened meanwhile", async (t) => {
+  const taken = [{ Protocol: 'tcp', First: 80, Last: 9000, Service: '', Hostname: 'n2', NodeID: 'n2' }]
+  const [earlier, deployed] = [web('ok:v1', undefined, WITH_ADMIN), web('ok:v2', 'every-node')]
+  const spec = rollbackSpec(earlier, deployed)
+  t.same(limitsIn(limitedPorts(spec, spec.EndpointSpec!.Ports!, taken)), ['9000 on n2'])
+  t.same(rollbackSpec(earlier, spec), spec, 'a second rollback changes nothing')
 })

@@ -4,7 +4,7 @@
 
 import { type Cidr, containsAddress, formatAddress, parseAddress, parseCidr } from '../../lib/ip/cidr.ts'
 import type { Labels, PortConfig, ServiceSpec } from '../spec.ts'
-import { PUBLISH_ON_LABEL } from './publish-on.ts'
+import { placeOfPort } from './publish-on.ts'
 
 /**
  * Beginning of the label's name, which continues with the published port and its protocol:
@@ -156,7 +156,7 @@ export function sameHostAddresses(
   b: Labels | undefined,
 ): boolean {
   const text = (labels: Labels | undefined, port: PortConfig) =>
-    [labels?.[PUBLISH_ON_LABEL], ...addressesOfPort(labels, port).toSorted()].join()
+    [placeOfPort(labels, port), ...addressesOfPort(labels, port).toSorted()].join()
   return (ports ?? []).every((port) => port.PublishMode !== 'host' || text(a, port) === text(b, port))
 }
 

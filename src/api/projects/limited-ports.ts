@@ -5,7 +5,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { addressesOfOpenPort, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
-import { EVERY_NODE } from '../networks/publish-on.ts'
+import { EVERY_NODE, placeOfPort, portEntryName } from '../networks/publish-on.ts'
 import type { ComposePorts } from '../rbac/moved-in.ts'
 import { SERVICE } from '../settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../spec.ts'
@@ -36,17 +36,17 @@ export function limitedPorts(
   taken: readonly ComposePorts[],
 ): readonly LimitedPorts[] {
   const { Labels = {} } = spec
-  const named = publishPin(Labels)
-  if (named) return ports.length > 0 ? [{ ports, pins: [named] }] : []
-  if (taken.length === 0 || Labels[SERVICE.publishOn.label] === EVERY_NODE) return []
+  if (taken.length === 0 && !Labels[SERVICE.publishOn.label]) return []
   const written = new Set(spec.EndpointSpec?.Ports?.map(labelOfPort))
+  const isChosen = (port: PortConfig): boolean => !port.PublishedPort || !written.has(labelOfPort(port))
   const had = (range: ComposePorts, port: PortConfig): boolean => {
     const { Protocol = 'tcp', PublishedPort = 0, TargetPort = 0 } = port
     if (range.Service === '') return isIn(range, Protocol, PublishedPort)
-    const isChosen = PublishedPort === 0 || !written.has(labelOfPort(port))
-    return range.Service === spec.Name && isChosen && isIn(range, Protocol, TargetPort)
+    return range.Service === spec.Name && isChosen(port) && isIn(range, Protocol, TargetPort)
   }
   const limited = ports.flatMap((port) => {
+    const place = placeOfPort(Labels, isChosen(port) ? { ...port, PublishedPort: 0 } : port)
+    if (place) return place === EVERY_NODE ? [] : { port, pins: [publishPin(Labels, place)] }
     // Such a port exposes nothing, and the programs that use it may run on any node.
     const addresses = addressesOfOpenPort(spec, port)
     if (addresses.length > 0 && addresses.every(isLoopback)) return []
@@ -54,7 +54,8 @@ export function limitedPorts(
     const pins = [...ranges.values()].map((range) => composePin(Labels[STACK_LABEL] ?? '', range))
     return pins.length > 0 ? { port, pins } : []
   })
-  return [...groupBy(limited, ({ pins }) => pins.map(({ nodeId }) => nodeId).join()).values()].map((same) => ({
+  const byNodes = groupBy(limited, ({ pins }) => pins.map(({ nodeId, name }) => nodeId || name).join())
+  return [...byNodes.values()].map((same) => ({
     ports: same.map(({ port }) => port),
     pins: same[0]!.pins,
   }))
@@ -82,9 +83,7 @@ export function nodesOfPin<N extends PortNode>(pin: NodePin, nodes: readonly N[]
 
 /** `port 5432/tcp`, or `ports 53/tcp, 53/udp`. A port without a published number is named by its target. */
 export function portsText(ports: readonly PortConfig[]): string {
-  const names = ports.map(({ PublishedPort, TargetPort, Protocol = 'tcp' }) =>
-    PublishedPort ? `${PublishedPort}/${Protocol}` : `*->${TargetPort}/${Protocol}`,
-  )
+  const names = ports.map(portEntryName)
   return `${names.length === 1 ? 'port' : 'ports'} ${someOf(names, NAMED_PORTS)}`
 }
 

@@ -2,10 +2,9 @@
 // releases cannot change. So the nodes remember which pins mean them (manager/dispatcher/renamed-node.ts).
 
 import { createHash } from 'node:crypto'
-import { EVERY_NODE } from '../networks/publish-on.ts'
+import { hostsOfPorts } from '../networks/publish-on.ts'
 import type { Node } from '../objects.ts'
 import { formerNodeName } from '../services/service-labels.ts'
-import { SERVICE } from '../settings/services.ts'
 import type { Labels, ServiceSpec, TaskSpec } from '../spec.ts'
 import { PROJECT_NODE_ID_LABEL, PROJECT_NODE_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
@@ -65,16 +64,14 @@ export function formerNodePin(labels: Labels | undefined): NodePin | undefined {
   return name === undefined ? undefined : { stack: labels?.[STACK_LABEL] ?? '', name, nodeId: '' }
 }
 
-/** The pin to the node that a label names for the service's ports. */
-export function publishPin(labels: Labels | undefined): NodePin | undefined {
-  const name = labels?.[SERVICE.publishOn.label]
-  return name && name !== EVERY_NODE ? { stack: labels[STACK_LABEL] ?? '', name, nodeId: '' } : undefined
+/** The pin to a node that a label names for the service's ports. */
+export function publishPin(labels: Labels | undefined, name: string): NodePin {
+  return { stack: labels?.[STACK_LABEL] ?? '', name, nodeId: '' }
 }
 
 export function pinsOf({ Labels, TaskTemplate }: ServiceSpec): readonly NodePin[] {
-  return [projectPin(Labels, TaskTemplate), formerNodePin(Labels), publishPin(Labels)].filter(
-    (pin) => pin !== undefined,
-  )
+  const ofPorts = hostsOfPorts(Labels).map((name) => publishPin(Labels, name))
+  return [projectPin(Labels, TaskTemplate), formerNodePin(Labels), ...ofPorts].filter((pin) => pin !== undefined)
 }
 
 /** The constraints alone do not tell, because another node may have taken the name. */

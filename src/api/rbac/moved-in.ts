@@ -8,6 +8,14 @@ export interface MovedIn {
   readonly Folders?: readonly ComposeFolder[]
   readonly Ports?: readonly ComposePorts[]
   readonly Guards?: readonly ComposeGuard[]
+  /** Only the leader writes this field, also for a project that Compose has never run. */
+  readonly PublishOn?: readonly PublishOn[]
+}
+
+/** The label `io.swarmctl.publish-on` as a service has it, or had it when it was removed. `up` creates the service with it again. */
+export interface PublishOn {
+  readonly Service: string
+  readonly Value: string
 }
 
 /** A node on which Compose has had the project. Each `up` sets the guard against Compose there, also a deployer's. */
@@ -97,7 +105,7 @@ const guardDecoder: Decoder<ComposeGuard> = object<ComposeGuard>({
   Mounts: always(texts, []),
 })
 
-export const movedInDecoder: Decoder<MovedIn> = object<MovedIn>({
+export const movedInDecoder: Decoder<MovedIn> = object<Omit<MovedIn, 'PublishOn'>>({
   Folders: field(folderDecoder),
   Ports: field(portsDecoder),
   Guards: field(guardDecoder),

@@ -1,18 +1,14 @@
 // A rollback leaves a service's ports on the nodes where they are open now, so that it neither widens exposure nor closes a site.
 
-import { EVERY_NODE, PUBLISH_ON_LABEL } from '../networks/publish-on.ts'
-import type { PortConfig, ServiceSpec } from '../spec.ts'
+import { EVERY_NODE, PUBLISH_ON_LABEL, placeOfPort, portEntryName } from '../networks/publish-on.ts'
+import type { ServiceSpec } from '../spec.ts'
 
 /** The spec that a rollback from `deployed` to `earlier` writes; `earlier` itself if that changes nothing about it. */
 export function rollbackSpec(earlier: ServiceSpec, deployed: ServiceSpec): ServiceSpec {
   const { [PUBLISH_ON_LABEL]: before, ...Labels } = earlier.Labels ?? {}
-  const now = deployed.Labels?.[PUBLISH_ON_LABEL]
-  if (now === before) return earlier
-  const open = new Set(deployed.EndpointSpec?.Ports?.map(keyOf))
-  const keepsPort = earlier.EndpointSpec?.Ports?.some((port) => open.has(keyOf(port)))
-  // If all its ports are closed now, they return with the limit that they had.
-  if (!keepsPort && (now === undefined || now === EVERY_NODE)) return earlier
-  return { ...earlier, Labels: now === undefined ? Labels : { ...Labels, [PUBLISH_ON_LABEL]: now } }
+  const label = deployed.Labels?.[PUBLISH_ON_LABEL] === before ? before : labelAfter(earlier, deployed)
+  if (label === before) return earlier
+  return { ...earlier, Labels: label === undefined ? Labels : { ...Labels, [PUBLISH_ON_LABEL]: label } }
 }
 
 /** Empty unless the rollback writes another spec than `earlier`. */
@@ -21,6 +17,16 @@ export function keptPortsWarning(earlier: ServiceSpec, written: ServiceSpec): re
   return [`the ports of ${written.Name} stay on their nodes, because a rollback does not change ${PUBLISH_ON_LABEL}`]
 }
 
-function keyOf({ Protocol = 'tcp', PublishedPort, TargetPort }: PortConfig): string {
-  return `${PublishedPort || `*->${TargetPort}`}/${Protocol}`
+/** A port that is closed now returns on the node that either label names, or else on Compose's, unless both open it everywhere. */
+function labelAfter(earlier: ServiceSpec, deployed: ServiceSpec): string | undefined {
+  const open = new Set(deployed.EndpointSpec?.Ports?.map(portEntryName))
+  const places = (earlier.EndpointSpec?.Ports ?? []).map((port) => {
+    const [name, now] = [portEntryName(port), placeOfPort(deployed.Labels, port)]
+    const before = placeOfPort(earlier.Labels, port)
+    const limit = [now, before].find((place) => place !== undefined && place !== EVERY_NODE)
+    return { name, now, place: open.has(name) || now === before ? now : limit }
+  })
+  if (places.every(({ now, place }) => place === now)) return deployed.Labels?.[PUBLISH_ON_LABEL]
+  if (places.every(({ place }) => place === places[0]!.place)) return places[0]!.place
+  return places.flatMap(({ name, place }) => (place === undefined ? [] : `${name}=${place}`)).join()
 }

@@ -20,7 +20,7 @@ import {
   publishProblem,
   TARGET_LABEL_PREFIX,
 } from '../networks/publish-addresses.ts'
-import { EVERY_NODE, PUBLISH_ON_LABEL } from '../networks/publish-on.ts'
+import { EVERY_NODE, isPublishOn, PUBLISH_ON_LABEL } from '../networks/publish-on.ts'
 import { parseStaticAddresses, STATIC_ADDRESS_LABELS, staticAddressLabel } from '../networks/static-addresses.ts'
 import { ROLES } from '../rbac/rights.ts'
 import { SOCKET_ROLE_LABEL, SOCKET_STACKS_LABEL, stackList } from '../rbac/socket-role.ts'
@@ -270,7 +270,11 @@ export const SERVICE = {
   publishOn: row({
     label: PUBLISH_ON_LABEL,
     help: 'the node on which the service’s published ports are open; `up` and rollbacks keep the label',
-    format: formatOf(`${EVERY_NODE}, or a host name`, [EVERY_NODE], (text) => /^[\w.-]{1,253}$/.exec(text)?.[0]),
+    format: formatOf(
+      `${EVERY_NODE}, a host name, or one of them for each port: 80/tcp=${EVERY_NODE},5432/tcp=n1`,
+      [EVERY_NODE],
+      (text) => (isPublishOn(text) ? text : undefined),
+    ),
     unset: 'every node, but a port that `up` has taken over stays on the node where Compose had it',
     role: 'deployer',
     level: LEVELS.limitedPorts,

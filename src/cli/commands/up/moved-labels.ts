@@ -41,7 +41,8 @@ export interface Move {
 const EXPOSE = SERVICE.expose.label
 const FORMER_NODE = SERVICE.formerNode.label
 const FORMER_HOSTNAMES = SERVICE.formerHostnames.label
-const KEPT = [FORMER_NODE, FORMER_HOSTNAMES, SERVICE.publishOn.label]
+const PUBLISH_ON = SERVICE.publishOn.label
+const KEPT = [FORMER_NODE, FORMER_HOSTNAMES, PUBLISH_ON]
 const NAMED_TIES = 3
 
 export function exposedBy(stack: string, { services }: ComposeModel): Exposed {
@@ -52,9 +53,11 @@ export function withDeployedLabels(
   desired: DesiredStack,
   current: readonly ServiceSpec[],
   exposed: Exposed,
+  { PublishOn = [] }: MovedIn = {},
 ): DesiredStack {
+  const remembered = PublishOn.map(({ Service, Value }) => ({ Name: Service, Labels: { [PUBLISH_ON]: Value } }))
   return withSpecs(desired, (spec) => {
-    const { Labels = {} } = current.find(({ Name }) => Name === spec.Name) ?? {}
+    const { Labels = {} } = [...current, ...remembered].find(({ Name }) => Name === spec.Name) ?? {}
     const stays = (label: string): boolean =>
       KEPT.includes(label) || (label === EXPOSE && exposeText(spec, exposed) !== '')
     const kept = Object.entries(Labels).filter(([label]) => stays(label))

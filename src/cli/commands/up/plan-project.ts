@@ -239,7 +239,7 @@ export async function planProject(
         current,
       )
       return withPulled(
-        withDeployedLabels(withContainerNames(complete, containerNames), current, exposed),
+        withDeployedLabels(withContainerNames(complete, containerNames), current, exposed, movedIn),
         remembered,
         current,
       )

@@ -3,7 +3,7 @@
 
 import { isNodeLocal } from '../../../api/networks/node-local-network.ts'
 import { addressesOfPort } from '../../../api/networks/publish-addresses.ts'
-import { PUBLISH_ON_LABEL } from '../../../api/networks/publish-on.ts'
+import { placeOfPort } from '../../../api/networks/publish-on.ts'
 import { staticAddresses } from '../../../api/networks/static-addresses.ts'
 import { ownPorts, specsInUse } from '../../../api/object-facts.ts'
 import type { Network, Service, Task } from '../../../api/objects.ts'
@@ -136,7 +136,7 @@ export function portViolations({ EndpointSpec, Labels }: ServiceSpec, scope: Sco
   return (EndpointSpec?.Ports ?? []).flatMap((port) =>
     numberViolations(port, scope).map((violation) => ({
       ...violation,
-      detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port), Labels?.[PUBLISH_ON_LABEL] ?? ''],
+      detail: [port.PublishMode ?? 'ingress', addressesOfPort(Labels, port), placeOfPort(Labels, port) ?? ''],
     })),
   )
 }

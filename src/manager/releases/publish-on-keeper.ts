@@ -1,0 +1,48 @@
+// Copies the label that names the node of a project's ports into the stack's record. Otherwise the label would end with its service, and the
+// next `up` would open the ports on every node. The controller's keys are the names of stacks.
+
+import { isDeepStrictEqual } from 'node:util'
+import { LIMITS } from '../../api/limits.ts'
+import { PUBLISH_ON_LABEL } from '../../api/networks/publish-on.ts'
+import type { StoreObject } from '../../api/objects.ts'
+import { isOfProject } from '../../api/projects/container-names.ts'
+import { isRunService } from '../../api/projects/run-service.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
+import { compareText } from '../../lib/text/compare-text.ts'
+import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
+import type { StoreEvent, StoreView } from '../store/types.ts'
+import { storingMovedIn } from '../volumes/records/compose-folder-edits.ts'
+
+export class PublishOnKeeper implements Controller {
+  readonly name = 'publish-on keeper';
+
+  *start(view: StoreView): Iterable<string | undefined> {
+    for (const service of view.list('service')) yield keysOf(view, service)[0]
+  }
+
+  affected({ new: next }: StoreEvent, view: StoreView): Iterable<string> {
+    return keysOf(view, next)
+  }
+
+  reconcile(view: StoreView, stack: string, { nowMs, random }: ReconcileContext): Decision {
+    const before = view.byName('stack', stack)?.movedIn?.PublishOn ?? []
+    const specs = view.servicesOfStack(stack).map(({ spec }) => spec)
+    const removed = before.filter(({ Service }) => !specs.some(({ Name }) => Name === Service))
+    const present = specs
+      .filter((spec) => isOfProject(spec) && !isRunService(spec))
+      .flatMap(({ Name: Service = '', Labels: { [PUBLISH_ON_LABEL]: Value } = {} }) =>
+        Value ? { Service, Value } : [],
+      )
+      .sort((a, b) => compareText(a.Service, b.Service))
+    const PublishOn = [...removed.slice(-LIMITS.rememberedPublishOn), ...present]
+    if (isDeepStrictEqual(PublishOn, before)) return NOTHING
+    return { transactions: [storingMovedIn(view, stack, { PublishOn }, random.id(), nowMs)] }
+  }
+}
+
+function keysOf(view: StoreView, object: StoreObject | undefined): readonly string[] {
+  const labels = object?.kind === 'service' ? object.spec.Labels : undefined
+  const stack = labels?.[STACK_LABEL]
+  if (stack === undefined) return []
+  return labels?.[PUBLISH_ON_LABEL] || view.byName('stack', stack)?.movedIn?.PublishOn?.length ? [stack] : []
+}

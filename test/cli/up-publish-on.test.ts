@@ -1,0 +1,52 @@
+// The label that names the node of a project's ports outlives its service.
+
+import t, { type Test } from 'tap'
+import { SeededRandom } from '../../src/lib/random.ts'
+import { PublishOnKeeper } from '../../src/manager/releases/publish-on-keeper.ts'
+import { project } from './up-project.ts'
+
+const LABEL = 'io.swarmctl.publish-on'
+const file = (labels = '{}'): Record<string, string> => ({
+  'compose.yaml': `services: {web: {image: web}, db: {image: db, ports: ["5432:5432"], deploy: {labels: ${labels}}}}`,
+})
+
+/** A project whose `db` has got the label by a command. */
+async function limited(test: Test) {
+  const made = await project(test, file())
+  const { cluster, store, spec } = made
+  const run = async (...words: readonly string[]): Promise<void> => {
+    const { exitCode, stderr } = await made.run(...words)
+    if (exitCode !== 0) throw new Error(stderr)
+    const context = { nowMs: 0, random: new SeededRandom(1) }
+    for (const changes of new PublishOnKeeper().reconcile(store, 'myshop', context).transactions) cluster.apply(changes)
+  }
+  const up = (): Promise<void> => run('up', '-d', '--resolve-image', 'never')
+  await up()
+  await run('service', 'update', '-d', '--label-add', `${LABEL}=n1`, 'myshop_db')
+  const labelAfterUp = async (): Promise<string | undefined> => {
+    await up()
+    return spec('myshop_db').Labels?.[LABEL]
+  }
+  return { ...made, run, labelAfterUp }
+}
+
+t.test('`up` gives a removed service its label again', async (t) => {
+  const { run, labelAfterUp } = await limited(t)
+  await run('compose', 'down', 'db')
+  t.equal(await labelAfterUp(), 'n1')
+  await run('down')
+  t.equal(await labelAfterUp(), 'n1')
+})
+
+t.test('the label of the file wins', async (t) => {
+  const { run, write, labelAfterUp } = await limited(t)
+  await run('compose', 'down', 'db')
+  write(file(`{${LABEL}: n2}`))
+  t.equal(await labelAfterUp(), 'n2')
+})
+
+t.test('a label that the user has removed leaves no record', async (t) => {
+  const { run, store } = await limited(t)
+  await run('service', 'update', '-d', '--label-rm', LABEL, 'myshop_db')
+  t.equal(store.byName('stack', 'myshop'), undefined)
+})
