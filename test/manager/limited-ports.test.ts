@@ -50,7 +50,7 @@ function listed({ ports, portsAt = [] }: OverlayService): readonly string[] {
 function openOn(c: SmallCluster, port = '5432/tcp'): readonly string[] {
   return c.store
     .list('node')
-    .flatMap(({ id }) => (listed(withPortsOn(id, recordOf(c))).includes(port) ? id : []))
+    .flatMap(({ id }) => (listed(withPortsOn({ nodeId: id }, recordOf(c))).includes(port) ? id : []))
     .sort()
 }
 

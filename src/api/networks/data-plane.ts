@@ -29,6 +29,8 @@ export interface Peer {
   readonly encryptionProblem: string
   /** the cluster's stage of encryption, the same for all nodes; undefined means `off` */
   readonly encryption?: EncryptionStage
+  /** true: the node has just joined, and opens no published port, because it might still pass requests on in clear */
+  readonly awaitsEncryption?: boolean
   /** port on which a manager listens for other nodes; undefined for workers */
   readonly controlPort?: number
   /** true: the cluster is so large that not every node knows every other */

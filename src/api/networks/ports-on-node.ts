@@ -1,12 +1,17 @@
 // All nodes get the same record of a service. Each worker takes from it the published ports that are open on its own node.
 
-import type { OverlayService, PublishedPort } from './data-plane.ts'
+import type { OverlayService, Peer, PublishedPort } from './data-plane.ts'
 
 /** The record as this node's data plane needs it. Applying it to its own result changes nothing. */
-export function withPortsOn(nodeId: string, record: OverlayService): OverlayService {
+export function withPortsOn(
+  { nodeId, awaitsEncryption }: Pick<Peer, 'nodeId' | 'awaitsEncryption'>,
+  record: OverlayService,
+): OverlayService {
   const { limited, portsAt: allAt, sharedPorts: allShared, ...service } = record
   const here = <Port extends PublishedPort>(...lists: readonly (readonly Port[] | undefined)[]): readonly Port[] =>
-    lists.flatMap((list) => list ?? []).filter(({ nodeIds }) => nodeIds?.includes(nodeId) ?? true)
+    awaitsEncryption
+      ? []
+      : lists.flatMap((list) => list ?? []).filter(({ nodeIds }) => nodeIds?.includes(nodeId) ?? true)
   const [portsAt, sharedPorts] = [here(allAt, limited?.portsAt), here(allShared, limited?.sharedPorts)]
   return {
     ...service,

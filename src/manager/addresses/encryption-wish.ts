@@ -13,7 +13,7 @@ export type EncryptionWish = 'off' | 'on' | 'automatic'
 const publicNodes = new WeakMap<Node, boolean>()
 
 /** @param changed a node as it is about to be stored */
-export function encryptionWish(view: StoreView, changed?: Node): EncryptionWish {
+export function encryptionWish(view: Pick<StoreView, 'cluster' | 'list'>, changed?: Node): EncryptionWish {
   const cluster = view.cluster()
   const setting = encryptionSetting(cluster)
   if (setting !== '' || !hasFeature(cluster, 'automaticEncryption')) return setting === 'on' ? 'on' : 'off'

@@ -43,11 +43,20 @@ import { portNodes } from '../tasks/port-nodes.ts'
 import { getsTraffic, hasEndpoints, isToStop } from '../tasks/serving.ts'
 import { checkedHosts } from './checked-hosts.ts'
 import { externalRoutes } from './data-plane-external.ts'
+import { isJoiningEncryption } from './hello-encryption.ts'
 import { silenceOf } from './silent-task.ts'
 
 type RecordView = Pick<
   StoreView,
-  'get' | 'byName' | 'list' | 'cluster' | 'tasksOfService' | 'tasksOfNode' | 'tasksOfSlot' | 'volumesOfSlot'
+  | 'get'
+  | 'byName'
+  | 'list'
+  | 'cluster'
+  | 'managers'
+  | 'tasksOfService'
+  | 'tasksOfNode'
+  | 'tasksOfSlot'
+  | 'volumesOfSlot'
 >
 
 /** Returns a back end's `OverlayEndpoint.routePorts`. The answer changes only with the task and with the specs of its service. */
@@ -133,6 +142,8 @@ export function peerOf(view: RecordView, node: Node): Peer | undefined {
     encryptionKeys,
     encryptionProblem,
     ...(encryption && { encryption }),
+    // A node gets its first records before its `hello` is stored.
+    ...((node.awaitsEncryptionSince || isJoiningEncryption(view, node)) && { awaitsEncryption: true }),
     ...(node.dataPath?.answersProbes &&
       (node.status.state === 'down' ? { mayAnswerProbes: true } : { answersProbes: true })),
     ...(node.dataPath?.ipv6 && { ipv6: node.dataPath.ipv6 }),

@@ -12,10 +12,14 @@ import { type StoreView, type Transaction, updateTo } from '../store/types.ts'
  * @param node the record at the start of a session, still with its former description
  */
 export function withEncryptionWait(view: StoreView, node: Node, now: string): Node {
+  return isJoiningEncryption(view, node) ? { ...node, awaitsEncryptionSince: now } : node
+}
+
+/** Whether the node's first `hello` will begin such a wait. */
+export function isJoiningEncryption(view: Pick<StoreView, 'cluster' | 'list' | 'managers'>, node: Node): boolean {
   const isFounder = node.manager !== undefined && view.managers().length === 1
   const isJoining = node.description.Hostname === undefined && !isFounder
-  const waits = isJoining && hasFeature(view.cluster(), 'automaticEncryption') && encryptionWish(view, node) !== 'off'
-  return waits ? { ...node, awaitsEncryptionSince: now } : node
+  return isJoining && hasFeature(view.cluster(), 'automaticEncryption') && encryptionWish(view, node) !== 'off'
 }
 
 /**

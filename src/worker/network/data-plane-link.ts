@@ -10,6 +10,7 @@ import {
   dataPlaneKey,
   hasServed,
   type OverlayEndpoint,
+  type Peer,
 } from '../../api/networks/data-plane.ts'
 import { completeRanges, DEFAULT_NODE_RANGES, type NodeRanges } from '../../api/networks/node-ranges.ts'
 import { withPortsOn } from '../../api/networks/ports-on-node.ts'
@@ -144,7 +145,10 @@ export class DataPlaneLink {
     if (!complete && !this.#everythingKnown) return
     if (!complete && set.length === 0 && removed.length === 0) return
     const changes = complete ? this.#differenceTo(change) : change
+    const waited = this.#ownPeer?.awaitsEncryption
     for (const key of this.#wanted.apply({ self: undefined, revision: 0, ...changes })) this.#dirty.set(key.id, key)
+    // The records of services are the same as before, but other ports of them are open here.
+    if (waited !== this.#ownPeer?.awaitsEncryption) this.#sendComplete = true
     this.#everythingKnown = true
     this.#sequence = sequence
     if (complete) this.#programmed = 0
@@ -223,9 +227,13 @@ export class DataPlaneLink {
     this.#options.onProgrammed(sequence)
   }
 
+  get #ownPeer(): Peer | undefined {
+    return this.#wanted.state.peers.get(this.#options.nodeId)
+  }
+
   #self(): Self | undefined {
     const { nodeId } = this.#options
-    const peer = this.#wanted.state.peers.get(nodeId)
+    const peer = this.#ownPeer
     const { dataPathPort, ranges, resumes } = this.#settings ?? DEFAULT_SETTINGS
     const unusual = { ...(!isDeepStrictEqual(ranges, DEFAULT_NODE_RANGES) && { ranges }), ...(resumes && { resumes }) }
     return peer && { nodeId, number: peer.number, address: peer.address, dataPathPort, ...unusual }
@@ -248,7 +256,7 @@ export class DataPlaneLink {
       } else if (record.kind === 'end-point' && this.#failed.has(key.id))
         set.push({ ...record, endpoint: { ...record.endpoint, doubt: 'dead' } })
       else if (record.kind === 'overlay-service')
-        set.push({ ...record, service: withPortsOn(self.nodeId, record.service) })
+        set.push({ ...record, service: withPortsOn(this.#ownPeer ?? self, record.service) })
       else set.push(record)
       if (!record) this.#held.delete(key.id)
     }

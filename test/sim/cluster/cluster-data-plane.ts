@@ -97,10 +97,10 @@ export function dataPlaneComplaints(store: Store, machines: readonly SimMachine[
     if (!files) return []
     const found = new Map(recordsOf(dataPlane.state).map((record) => [textOf(dataPlaneKey(record)), record]))
     const wrong: string[] = []
+    const self = { nodeId: files.nodeId, awaitsEncryption: !!store.get('node', files.nodeId)?.awaitsEncryptionSince }
     for (const record of expectedRecords(store, files.nodeId)) {
       const text = textOf(dataPlaneKey(record))
-      const own =
-        record.kind === 'overlay-service' ? { ...record, service: withPortsOn(files.nodeId, record.service) } : record
+      const own = record.kind === 'overlay-service' ? { ...record, service: withPortsOn(self, record.service) } : record
       if (!isDeepStrictEqual(found.get(text), own)) wrong.push(`${text} is ${found.has(text) ? 'old' : 'missing'}`)
       found.delete(text)
     }

@@ -45,6 +45,7 @@ function waysTo(task: Task, service: Service, view: StoreView): readonly string[
         tasksOfNode: () => [],
         tasksOfSlot: () => [],
         volumesOfSlot: () => [],
+        managers: () => [],
       },
       key,
     )

@@ -29,8 +29,9 @@ async function must(host: LabHost, ...words: string[]): Promise<string> {
   return `${stdout}${stderr}`
 }
 
-const isOn = async (): Promise<boolean> =>
-  (await net.cluster.api<EncryptionJson>(n1, 'GET', '/swarmd/encryption')).Stage === 'on'
+const stage = async (): Promise<string> =>
+  (await net.cluster.api<EncryptionJson>(n1, 'GET', '/swarmd/encryption')).Stage
+const isOn = async (): Promise<boolean> => (await stage()) === 'on'
 const listed = (problem: RegExp): Promise<true> =>
   net.until(`status lists ${problem}`, async () => {
     const { stdout } = await n1.swarmctl(['status'])
@@ -38,11 +39,32 @@ const listed = (problem: RegExp): Promise<true> =>
     return true as const
   })
 
-async function joinAnew(): Promise<string> {
+async function leave(): Promise<void> {
   await must(n2, 'swarm', 'leave')
   await must(n1, 'node', 'rm', '--force', 'n2')
+}
+
+async function joinAgain(): Promise<string> {
   const token = (await net.swarmctl('swarm join-token -q worker')).trim()
   return must(n2, 'swarm', 'join', '--token', token, '--advertise-addr', publicOf(n2), publicOf(n1))
+}
+
+/** The overlay packets that n2 sends in clear while it joins, with clients at its published port all the time. */
+async function clearWhileJoining(): Promise<string> {
+  const load = steadyLoad(lab)
+  try {
+    const counts = () => load.aimAt([`http://${n2.address}:8080/`])
+    return await captured(lab.name, `udp port 4789 and src ${publicOf(n2)}`, async () => {
+      await counts()
+      await joinAgain()
+      await net.until('encryption is on', isOn)
+      await net.tasks('plain')
+      const { answered } = await counts()
+      await net.until('the port answers', async () => (await counts()).answered > answered)
+    })
+  } finally {
+    load.end()
+  }
 }
 
 t.test('an upgrade waits for the last old node, and loses no request and no task', async (t) => {
@@ -81,10 +103,24 @@ t.test('after the restore of an older backup, the worker sends nothing in clear'
   t.ok(wire.length < 100, `the capture is empty but for its header: ${wire.length} bytes`)
 })
 
+t.test('a node that joins an encrypted cluster sends nothing in clear', async (t) => {
+  await leave()
+  const wire = await clearWhileJoining()
+  t.ok(wire.length < 100, `the capture is empty but for its header: ${wire.length} bytes`)
+})
+
+t.test('the node that makes a cluster encrypt passes no request on in clear', async (t) => {
+  await leave()
+  await net.swarmctl('swarm update --label-rm io.swarmctl.encryption')
+  await net.until('encryption is off', async () => (await stage()) === 'off')
+  t.equal((await clearWhileJoining()).split('GET / HTTP').length - 1, 0)
+})
+
 t.test('a node that joins behind a closed firewall gets tasks when it opens', async (t) => {
   const rule = 'INPUT -p udp --dport 51833:51834 -j DROP'
   await shell(n2, `iptables -I ${rule}`)
-  await joinAnew()
+  await leave()
+  await joinAgain()
   await listed(/n2 gets no tasks.*\n.*UDP 51833/)
   t.equal((await n2.docker(['ps', '-q'])).stdout, '')
   await shell(n2, `iptables -D ${rule}`)
@@ -98,7 +134,8 @@ t.test('a node without WireGuard is told why it gets no tasks, and `off` ends th
     `mkdir ${path} && ln -sf /usr/bin/* ${path} && ln -sf /usr/sbin/* ${path} && rm -f ${path}/wg ${path}/wireguard-go`,
   )
   await n2.restartSwarmd({ env: { PATH: path } })
-  t.match(await joinAnew(), 'this node gets no tasks')
+  await leave()
+  t.match(await joinAgain(), 'this node gets no tasks')
   await listed(/n2 gets no tasks.*\n.*cannot encrypt/)
   t.match(await net.swarmctl('service ps --no-trunc plain'), /encryption not ready on 1 node: .*wireguard-go/)
   t.equal((await n2.docker(['ps', '-q'])).stdout, '')
