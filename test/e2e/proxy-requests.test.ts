@@ -335,6 +335,6 @@ quickTest('a task gets a path that strict servers take, and over h2c its own sch
   await once(server.listen(TASK_PORT, tasks.newAddress('h2c')), 'listening')
   t.teardown(() => void server.close())
   await serve({ web: routed('a.test'), h2c: routed('b.test', { protocol: 'h2c' }) })
-  t.equal((await seen('https://a.test/a|b^%2F[c]?d|e')).url, '/a%7Cb%5E%2F[c]?d|e')
+  t.equal((await seen('https://a.test/a|b^%2F[c]?d|e')).url, '/a%7Cb%5E%2F%5Bc%5D?d|e')
   t.has(await ask('https://b.test'), { body: 'http b.test' })
 })

@@ -67,9 +67,10 @@ function paths.without(path, prefix)
   return '/' .. path:sub(sign == '/' and after or at)
 end
 
--- Browsers send some of these signs as they are, and servers such as Tomcat refuse them.
+-- Browsers send some of these signs as they are, and servers such as Tomcat refuse them. As in Traefik, brackets alone stay.
 function paths.escaped(path)
-  return (path:gsub('["<>\\^`{|}\128-\255]', escape))
+  local escaped, count = path:gsub('["<>\\^`{|}\128-\255]', escape)
+  return count > 0 and escaped:gsub('[][]', escape) or path
 end
 
 -- A path from a replacement, which may have signs that would end it.
