@@ -1,5 +1,6 @@
 // Edited secrets and configs of routes, at the command line: what is refused, what serves on, and what `status` says.
 
+import { X509Certificate } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -8,6 +9,7 @@ import { STACK_LABEL, VERSION_OF_LABEL } from '../../src/api/stacks/stack-plan.t
 import { SeededRandom } from '../../src/lib/random.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import { routeTable } from '../../src/manager/http/route-table.ts'
+import { changesRoutes } from '../../src/manager/http/service-routes.ts'
 import { newHostCertificate, newWebRoot } from '../../src/manager/http/web-certificates.ts'
 import { ask } from '../support/api-client.ts'
 import { ANN } from '../support/htpasswd.ts'
@@ -114,6 +116,28 @@ t.test('a file that its route cannot use fails the plan and the deployment, and 
       t.match(await deploy(bad, { option, command }), { exitCode: 1, said: cause })
     t.same(state(), before)
   }
+})
+
+t.test('the proxy trusts the versions of tls-ca that tasks mount, in an update and after a rollback', async (t) => {
+  const { served, store, deploy, run, entry, pair } = await serve(t)
+  const [old, next] = [pair('shop.test').certPem, pair('shop.test', 1).certPem]
+  const trusts = (pem: string): boolean => entry().tls!.roots!.includes(new X509Certificate(pem).raw.toString('base64'))
+  const shape = { option: 'tls-ca', isMounted: true }
+  await deploy(old, shape)
+  let outages = 0
+  const events: boolean[] = []
+  store.subscribe((all) => {
+    const mounted = store.list('task').flatMap(({ spec, status }) => (status.state === 'running' ? spec : []))
+    const ids = mounted.flatMap(({ ContainerSpec }) => ContainerSpec?.Configs ?? []).map(({ ConfigID }) => ConfigID!)
+    outages += ids.filter((id) => !trusts(atob(store.get('config', id)!.spec.Data!))).length
+    if (all.some((event) => changesRoutes(event, store))) events.push(trusts(old))
+  })
+  t.match(await deploy(next, shape), { exitCode: 0 })
+  t.same([trusts(old), events.at(-1)], [false, false], 'the trust ends with the update, and the proxies hear of it')
+  t.match(await run('service rollback -q shop_web'), { exitCode: 0 })
+  await served.pass(1)
+  t.ok(trusts(old))
+  t.equal(outages, 0)
 })
 
 t.test('the leader refuses such contents from a client that does not check them', async (t) => {

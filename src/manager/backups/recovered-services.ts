@@ -16,6 +16,7 @@ import { slotOf } from '../tasks/mount-settings.ts'
 import { shouldRestart } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, newest, slotsOf } from '../tasks/slots.ts'
+import { isCompleted } from '../tasks/update-run.ts'
 import { foldersContaining } from './coverage.ts'
 import { hasNoData } from './default-looks.ts'
 import { backupOf } from './repository.ts'
@@ -51,7 +52,7 @@ export function recoveredService(view: StoreView, service: Service, isRehearsal:
  */
 function keptTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
   const state = service.updateStatus?.State
-  if (state !== undefined && state !== 'completed' && state !== 'rollback_completed') return tasks
+  if (state !== undefined && !isCompleted(state)) return tasks
   return slotsOf(tasks, isGlobal(service.spec)).flatMap((slot) => {
     const last = newest(slot.tasks)
     return last?.status.state === 'complete' && !shouldRestart(service, last, slot.tasks) ? slot.tasks : []

@@ -20,7 +20,7 @@ import { STACK_LABEL, VERSION_OF_LABEL } from '../../api/stacks/stack-plan.ts'
 import { ValueError } from '../../lib/go-text/strconv.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { routeReader } from './service-routes.ts'
+import { mayTrustFormerTasks, routeReader } from './service-routes.ts'
 
 type Payload = Secret | Config
 
@@ -91,15 +91,25 @@ export function resolvedSteps(view: StoreView, spec: ServiceSpec, { host, steps 
  */
 export function taskTrust(
   view: StoreView,
-  spec: ServiceSpec,
+  service: Service,
   { host, options }: Route,
   external: string | undefined,
 ): Trust | undefined {
   // The name follows the Host header, because servers refuse a request in which the two differ.
   const { protocol, hidesHost, tlsCa, tlsName = (hidesHost && external) || host, tlsVerify = true } = options
   if (protocol !== 'https') return undefined
-  const roots = tlsCa === undefined ? undefined : read(view, spec, { option: 'tls-ca', name: tlsCa, host })
+  const roots = tlsCa === undefined ? undefined : trustedRoots(view, service, { option: 'tls-ca', name: tlsCa, host })
   return { name: tlsName.startsWith('*') ? '' : tlsName, roots, verifies: tlsVerify }
+}
+
+/** The config may be the tasks' own certificate. So the versions that they mount count too, during an update and after a rollback. */
+function trustedRoots(view: StoreView, service: Service, use: RouteUse<'tls-ca'>): readonly string[] {
+  const { spec, previousSpec } = service
+  const specs = mayTrustFormerTasks(service) ? [spec, previousSpec] : [spec]
+  const ids = specs.flatMap((one) => one?.TaskTemplate?.ContainerSpec?.Configs ?? []).map(({ ConfigID }) => ConfigID)
+  const mounted = versionsOf(view, spec, 'config', use.name).filter((one) => ids.includes(one.id))
+  const others = mounted.flatMap((one) => (faultOf(use, one.spec) ? [] : parseFor(use, one.spec)))
+  return [...new Set([...read(view, spec, use), ...others])]
 }
 
 /** @throws {ValueError} */

@@ -130,7 +130,7 @@ function entryOf(
   const external = servingHost(view, service)
   const resolve = () => ({
     steps: resolvedSteps(view, service.spec, route),
-    tls: taskTrust(view, service.spec, route, external),
+    tls: taskTrust(view, service, route, external),
   })
   const { steps, tls } = orElse(resolve, failed) ?? { steps: [UNAVAILABLE], tls: undefined }
   const port = portOfRoute(route, ports)

@@ -11,6 +11,7 @@ import type { Labels, ServiceSpec } from '../../api/spec.ts'
 import { traefikRoutes } from '../../traefik/traefik-labels.ts'
 import { type Middleware, sharedMiddlewares } from '../../traefik/traefik-middlewares.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
+import { isCompleted } from '../tasks/update-run.ts'
 
 export type RouteReader = (spec: ServiceSpec | undefined) => ServiceRoutes
 
@@ -80,7 +81,7 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   if (objectKind !== 'service') return objectKind === 'cluster' || objectKind === 'certificate'
   if (old?.kind === 'service' && next?.kind === 'service') {
     if (old.httpRole && !isDeepStrictEqual(old.liveSpecs, next.liveSpecs)) return true
-    if (old.specVersion === next.specVersion) return false
+    if (old.specVersion === next.specVersion) return mayTrustFormerTasks(old) !== mayTrustFormerTasks(next)
   } else if (old?.kind === 'service' && old.httpRole && old.liveSpecs) return true
   // Forward auth names its server by a service's name or alias, so changing a service without routes can change routes too.
   const asNamed = (one: StoreEvent['new']): string | false =>
@@ -91,6 +92,12 @@ export function changesRoutes({ objectKind, old, new: next }: StoreEvent, view: 
   if (backends.length > 0 && (hasRole || mayNameOthers(backends)) && asNamed(old) !== asNamed(next)) return true
   const isRouting = (label: string): boolean => label === HTTP_LABEL || /^traefik\./i.test(label)
   return [old, next].some((one) => one?.kind === 'service' && Object.keys(one.spec.Labels ?? {}).some(isRouting))
+}
+
+/** Whether tasks of the previous spec may still serve, with a certificate from one of its configs. */
+export function mayTrustFormerTasks({ httpRole, previousSpec, updateStatus }: Service): boolean {
+  const hasConfigs = Boolean(httpRole && previousSpec?.TaskTemplate?.ContainerSpec?.Configs?.length)
+  return hasConfigs && !isCompleted(updateStatus?.State)
 }
 
 /** Caches the result of `mayNameOthers` under the store's list of back ends, which stays the same array until one of them changes. */

@@ -15,6 +15,10 @@ export function isUnderWay(state: UpdateState | undefined): boolean {
   return state === 'updating' || state === 'rollback_started'
 }
 
+export function isCompleted(state: UpdateState | undefined): boolean {
+  return state === 'completed' || state === 'rollback_completed'
+}
+
 export function isPaused(state: UpdateState | undefined): boolean {
   return state === 'paused' || state === 'rollback_paused'
 }
