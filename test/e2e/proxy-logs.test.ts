@@ -33,7 +33,6 @@ t.setTimeout(300_000)
 
 const HTTP = 'io.swarmctl.http'
 const LOG_FOLDER = HAPROXY.logFolder
-const FILE = `${LOG_FOLDER}/access-00000001.log`
 const SERVICES = {
   web: { [HTTP]: 'a.test,*.wild.test,b.test' },
   api: { [HTTP]: 'a.test/api', [`${HTTP}.basic-auth`]: 'users', [`${HTTP}.strip-prefix`]: 'on' },
@@ -91,7 +90,11 @@ t.teardown(() => {
   return counting
 })
 
-const written = (): readonly string[] => readFileSync(FILE, 'utf8').split('\n').slice(0, -1)
+/** The lines of the newest file. */
+function written(): readonly string[] {
+  const newest = readdirSync(LOG_FOLDER).at(-1)
+  return newest ? readFileSync(`${LOG_FOLDER}/${newest}`, 'utf8').split('\n').slice(0, -1) : []
+}
 async function until(fact: () => boolean): Promise<void> {
   while (!fact()) await setTimeout(20)
 }
@@ -147,7 +150,7 @@ soakTest('filters, and the last requests of all proxies by time', async (t) => {
   t.same(await statuses('A.test', '--status=4xx', '--status=300-308'), [401, 404, 308])
   t.same(await statuses('api', '--tail=1'), [401])
   t.same(await statuses('*.wild.test', '--since=1h'), [502])
-  const later = (line: string, seconds: number) => line.replace(/"ts":[\d.]+/, `"ts":${Date.now() / 1e3 + seconds}`)
+  const later = (line: string, seconds: number) => line.replace(/"ts":[^,]+/, `"ts":${Date.now() / 1e3 + seconds}`)
   mkdirSync('/run/n2')
   writeFileSync('/run/n2/access.log', `${later(written()[0]!, -7200)}\n{"ts":\nnull\n${later(written()[1]!, 0)}\n`)
   addProxy('n2')
@@ -202,12 +205,16 @@ soakTest('a follower gets new requests as text, also after the files roll, and t
   const agent = Buffer.from('a\u009b2J\u202e\t"b').toString('latin1')
   await ask('https://a.test/missing', { headers: { 'user-agent': agent } })
   t.match(await next(), String.raw`ms "a\u009b2J\u202e\t\"b"`)
-  // JSON makes six bytes of each invalid one.
-  for (let count = 0; count < 12; count++)
-    await ask('http://other.test', { headers: { referer: '\xff'.repeat(800_000) } })
+  // JSON makes six bytes of each such letter, and these lines fill more than four files.
+  const long = Buffer.from('é'.repeat(1_024)).toString('latin1')
+  for (let count = 0; count < 3_600; count++)
+    await ask('http://other.test', { headers: { referer: long, 'user-agent': long } })
   await ask('https://a.test/missing', { method: 'PUT' })
   t.match(await next(), ' PUT ')
-  await until(() => readdirSync(LOG_FOLDER).length === 4)
+  t.same(
+    readdirSync(LOG_FOLDER),
+    [2, 3, 4, 5].map((number) => `access-0000000${number}.log`),
+  )
   for (const name of readdirSync(LOG_FOLDER)) t.ok(statSync(`${LOG_FOLDER}/${name}`).size <= 10 * 2 ** 20)
   child.kill('SIGINT')
   t.same(await once(child, 'exit'), [0, null])

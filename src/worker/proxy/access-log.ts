@@ -1,5 +1,6 @@
 // Parses the lines of a proxy's access log. The proxy writes the files itself, so it never waits for swarmd or the engine.
 
+import { STATUS_CODES } from 'node:http'
 import { type AccessEntry, CLIENT_LEFT } from '../../api/http/access-log.ts'
 import { tryJson } from '../../lib/encoding/try-json.ts'
 import { formatTime } from '../../lib/time/clock.ts'
@@ -25,8 +26,8 @@ export interface LoggedRequest
 
 const MAX_TEXT = 2_048
 const MAX_SECONDS = 1e11
-/** what HAProxy counts for a usual status line */
-const STATUS_LINE_BYTES = 35
+/** what HAProxy counts for a status line, without its reason */
+const STATUS_LINE_BYTES = 33
 
 /** Parses a line of the access log. Returns undefined for an incomplete line, which a full disk can cause. */
 export function parseLogLine(line: string): LoggedRequest | undefined {
@@ -76,7 +77,8 @@ function bodyBytes({ size, ending, sent, head, status, request }: LoggedRequest)
   if (typeof size !== 'string') return isAmount(size) ? size : 0
   if (request.method === 'HEAD' || status === 304 || status === 0 || !isAmount(sent)) return 0
   const [headBytes = 0, lineCount = 0] = textOf(head).split(' ').map(Number)
-  const counted = Math.max(0, sent - STATUS_LINE_BYTES - (headBytes - 4 * lineCount - 2)) || 0
+  const statusBytes = STATUS_LINE_BYTES + (STATUS_CODES[status]?.length ?? 0)
+  const counted = Math.max(0, sent - statusBytes - (headBytes - 4 * lineCount - 2)) || 0
   const length = /^\d+$/.test(size) ? Number(size) : Infinity
   return length < Infinity && !/^.D/.test(textOf(ending)) ? length : Math.min(length, counted)
 }
