@@ -90,19 +90,23 @@ t.test("the project's folder may lack what a replica has written to its mounted 
   )
   t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [
     'swarmctl up',
-    '# for each changed file: swarmctl compose cp app:PATH ./PATH',
-    '# or for a whole folder: swarmctl compose cp app:PATH/. ./PATH',
+    'swarmctl compose stop',
+    '# for each changed file: swarmctl compose cp app:PATH - | tar -xO > ./PATH',
+    '# or for a whole folder, as root: swarmctl compose cp app:PATH/. - | tar -x --numeric-owner -C ./PATH',
     'swarmctl down --lift-guard',
   ])
 })
 
-t.test('the advice copies an anonymous volume back only after the services have ended again', async (t) => {
+t.test('--lift-guard is advised only once the data that `down` can check is back', async (t) => {
   const data = [...departed(had(ANONYMOUS), volume('n1', 'shop_anon', from(ANONYMOUS))), ...departed(folder(true))]
   t.strictSame(departedText('shop', [{ NodeID: 'n1', Node: 'n1' }], data).match(/(?<=^ {2})(#|swarmctl).*/gm), [
     '# if ./pgdata has a file that up reads, such as a Compose or env file, move that out of it',
     '# in the Compose file, set x-swarmctl.mounts to {./pgdata: folder}',
     'swarmctl up',
     'swarmctl down',
+    '# that names the remaining steps',
+  ])
+  t.strictSame(departedText('shop', [], data.slice(0, 1)).match(/(?<=^ {2})(#|swarmctl).*/gm), [
     'swarmctl volume backup -o shop_anon.tar shop_anon',
     `swarmctl volume restore -i shop_anon.tar n1/${ANONYMOUS}`,
     'swarmctl down --lift-guard',

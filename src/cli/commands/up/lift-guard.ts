@@ -75,40 +75,17 @@ export function departedText(
   nodes: readonly NodeGuardJson[],
   departed: readonly DepartedData[],
 ): string {
-  const isCopied = departed.some(({ Kind }) => Kind === 'copied')
-  const paths = departed.flatMap((one) => (one.Kind === 'in volume' ? one.Name : []))
-  const writers = departed.flatMap((one) => (one.Kind === 'written' ? one.Name : []))
-  const needsUp = paths.length + writers.length > 0
-  const drained = departed.flatMap((one) => ('IsHomeActive' in one && !one.IsHomeActive ? (one.Home ?? []) : []))
-  const run = (...words: readonly string[]): string => shellText([PROGRAM, ...words])
-  const lacksHome = departed.some((one) => (one.Kind === 'moved' || one.Kind === 'copied') && !one.Home)
+  // `--lift-guard` skips every check, so it is advised only when nothing is left that `down` could check.
+  const checked = departed.filter(({ Kind }) => Kind === 'moved' || Kind === 'in volume')
+  const due = checked.length > 0 ? checked : departed
+  const lacksHome = due.some((one) => (one.Kind === 'moved' || one.Kind === 'copied') && !one.Home)
   const steps = [
     ...(lacksHome ? [`# for ${ANY_NODE}, choose the node with the guard on which Compose is to run`] : []),
-    ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),
-    ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home ?? ANY_NODE) : [])),
-    ...paths.flatMap((name) => [
-      `# if ${name} has a file that up reads, such as a Compose or env file, move that out of it`,
-      `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`,
-    ]),
-    ...(needsUp ? [run('up')] : []),
-    ...writers.flatMap((name) => {
-      const copy = `${run('compose', 'cp')} ${name.slice(stack.length + 1)}:PATH`
-      return [`# for each changed file: ${copy} ./PATH`, `# or for a whole folder: ${copy}/. ./PATH`]
-    }),
-    // `up` has started the services again, so their copies are complete only after this.
-    ...((isCopied ? needsUp : writers.length === 0) ? [run('down')] : []),
-    ...departed.flatMap((one) => {
-      if (one.Kind !== 'copied') return []
-      const file = `${one.From}.tar`
-      return [
-        run('volume', 'backup', '-o', file, one.From),
-        run('volume', 'restore', '-i', file, `${one.Home ?? ANY_NODE}/${one.Name}`),
-      ]
-    }),
-    ...(isCopied || writers.length > 0 ? [run('down', '--lift-guard')] : []),
+    ...(checked.length > 0 ? returnSteps(checked) : copySteps(stack, departed)),
+    ...(due.length < departed.length ? ['# that names the remaining steps'] : []),
   ]
   // `down` reads no mounted file, so it cannot tell whether the user has fetched the written ones.
-  const would = writers.length === departed.length ? 'might' : 'would'
+  const would = departed.every(({ Kind }) => Kind === 'written') ? 'might' : 'would'
   const lines = [
     `The guard against Docker Compose stays on ${nodes.map(({ Node }) => Node).join(', ')}, because Compose ${would} start ${stack} without today's data:`,
     ...departed.map((one) => `  ${placeText(one)}`),
@@ -117,6 +94,47 @@ export function departedText(
     `To lift it anyway, run: ${run('down', '--lift-guard')}`,
   ]
   return lines.map((line) => `${printable(line)}\n`).join('')
+}
+
+function returnSteps(departed: readonly DepartedData[]): readonly string[] {
+  const paths = departed.flatMap((one) => (one.Kind === 'in volume' ? one.Name : []))
+  const drained = departed.flatMap((one) => ('IsHomeActive' in one && !one.IsHomeActive ? (one.Home ?? []) : []))
+  return [
+    ...[...new Set(drained)].map((node) => run('node', 'update', '--availability', 'active', node)),
+    ...departed.flatMap((one) => (one.Kind === 'moved' ? run('volume', 'move', one.From, one.Home ?? ANY_NODE) : [])),
+    ...paths.flatMap((name) => [
+      `# if ${name} has a file that up reads, such as a Compose or env file, move that out of it`,
+      `# in the Compose file, set x-swarmctl.mounts to {${name}: folder}`,
+    ]),
+    ...(paths.length > 0 ? [run('up')] : []),
+    run('down'),
+  ]
+}
+
+/** Nothing may write after its data was copied. Without tar, `cp` would give the files to the user who runs it. */
+function copySteps(stack: string, departed: readonly DepartedData[]): readonly string[] {
+  const ofFiles = departed.flatMap(({ Kind, Name }) => {
+    if (Kind !== 'written') return []
+    const copy = `${run('compose', 'cp')} ${Name.slice(stack.length + 1)}:PATH`
+    return [
+      `# for each changed file: ${copy} - | tar -xO > ./PATH`,
+      `# or for a whole folder, as root: ${copy}/. - | tar -x --numeric-owner -C ./PATH`,
+    ]
+  })
+  const ofVolumes = departed.flatMap((one) => {
+    if (one.Kind !== 'copied') return []
+    const file = `${one.From}.tar`
+    return [
+      run('volume', 'backup', '-o', file, one.From),
+      run('volume', 'restore', '-i', file, `${one.Home ?? ANY_NODE}/${one.Name}`),
+    ]
+  })
+  const containers = ofFiles.length > 0 ? [run('up'), run('compose', 'stop')] : []
+  return [...containers, ...ofFiles, ...ofVolumes, run('down', '--lift-guard')]
+}
+
+function run(...words: readonly string[]): string {
+  return shellText([PROGRAM, ...words])
 }
 
 function placeText(data: DepartedData): string {
