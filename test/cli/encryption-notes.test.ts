@@ -5,7 +5,10 @@ import { joinedText } from '../../src/cli/commands/encryption-notes.ts'
 
 t.test('a node without WireGuard hears that the cluster encrypts only if it does', async (t) => {
   const Problem = 'no module'
-  t.match(joinedText({ Stage: 'on', Problem }, '10.0.0.2'), /gets no tasks, because the cluster encrypts.*no module/)
+  t.match(
+    joinedText({ Stage: 'on', Problem }, '10.0.0.2'),
+    /gets no tasks and opens no published port, because the cluster encrypts.*no module/,
+  )
   t.match(joinedText({ Stage: 'handshakes', Problem }, '10.0.0.2'), /still sends in clear.*no module/)
   t.equal(joinedText({ Stage: 'off', Problem }, '10.0.0.2'), '')
 })

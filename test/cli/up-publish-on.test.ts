@@ -1,6 +1,7 @@
 // The label that names the node of a project's ports outlives its service.
 
 import t, { type Test } from 'tap'
+import { openingWords } from '../../src/api/projects/limited-ports.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { PublishOnKeeper } from '../../src/manager/releases/publish-on-keeper.ts'
 import { project } from './up-project.ts'
@@ -49,4 +50,31 @@ t.test('a label that the user has removed leaves no record', async (t) => {
   const { run, store } = await limited(t)
   await run('service', 'update', '-d', '--label-rm', LABEL, 'myshop_db')
   t.equal(store.byName('stack', 'myshop'), undefined)
+})
+
+t.test('the label says nothing about the other ports of a later service with that name', async (t) => {
+  const { run, write, labelAfterUp } = await limited(t)
+  await run('down')
+  write({ 'compose.yaml': 'services: {db: {image: db, ports: ["5432:5432", "80:80"]}}' })
+  t.equal(await labelAfterUp(), '5432/tcp=n1')
+  await run('down')
+  write({ 'compose.yaml': 'services: {db: {image: db, ports: ["3306:3306"]}}' })
+  t.equal(await labelAfterUp(), undefined)
+})
+
+t.test('a host that is no node, and a port that the service lacks, get a warning', async (t) => {
+  const { run } = await project(t, file())
+  await run('up', '-d', '--resolve-image', 'never')
+  const said = async (value: string): Promise<string> =>
+    (await run('service', 'update', '-d', '--label-add', `${LABEL}=${value}`, 'myshop_db')).stderr
+  t.match(await said('every_node'), 'names every_node, which is no node')
+  t.match(await said('80/tcp=every-node'), 'lists 80/tcp without effect: the service has the port 5432/tcp')
+  t.notMatch(await said('5432/tcp=every-node'), LABEL)
+})
+
+t.test('the advice for one port leaves the others where they are', async (t) => {
+  const Ports = [80, 5432, 9090].map((port) => ({ PublishedPort: port, TargetPort: port }))
+  const spec = { Name: 'app', Labels: { [LABEL]: '80/tcp=n2,5432/tcp=n1' }, EndpointSpec: { Ports } }
+  t.equal(openingWords(spec, Ports.slice(0, 1))[3], `${LABEL}=80/tcp=every-node,5432/tcp=n1`)
+  t.equal(openingWords(spec, Ports)[3], `${LABEL}=every-node`)
 })

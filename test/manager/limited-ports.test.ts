@@ -201,7 +201,7 @@ t.test("the leader copies the label of a project's service into the stack's reco
   const c = await moved(t, [PG], [ON_N2], { 'io.swarmctl.first-start': '10m' })
   await label(c, 'n3')
   await c.until(() => !!c.store.byName('stack', 'shop')?.movedIn?.PublishOn, 'the record')
-  const PublishOn = [{ Service: 'shop_db', Value: 'n3' }]
+  const PublishOn = [{ Service: 'shop_db', Value: '5432/tcp=n3' }]
   t.same(c.store.byName('stack', 'shop')?.movedIn, { Ports: [ON_N2], PublishOn })
 })
 

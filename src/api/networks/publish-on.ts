@@ -26,6 +26,23 @@ export function placeOfPort(labels: Labels | undefined, port: PortConfig): strin
   return `,${text}`.split(`,${portEntryName(port)}=`)[1]?.split(',', 1)[0]
 }
 
+type PlaceOf = (port: PortConfig) => string | undefined
+
+/** The shortest label that gives each of a service's ports its place; undefined if none has one. */
+export function labelOfPlaces(ports: readonly PortConfig[], placeOf: PlaceOf): string | undefined {
+  const [first, ...others] = ports.map(placeOf)
+  return others.every((place) => place === first) ? first : listOfPlaces(ports, placeOf)
+}
+
+export function listOfPlaces(ports: readonly PortConfig[], placeOf: PlaceOf): string {
+  return ports.flatMap((port) => (placeOf(port) ? `${portEntryName(port)}=${placeOf(port)}` : [])).join()
+}
+
+/** The ports that the label lists; empty if it holds for all. */
+export function listedPorts(labels: Labels | undefined): readonly string[] {
+  return labels?.[PUBLISH_ON_LABEL]?.match(/[^,=]+(?==)/g) ?? []
+}
+
 export function hostsOfPorts(labels: Labels | undefined): readonly string[] {
   const places = labels?.[PUBLISH_ON_LABEL]?.split(',').map((entry) => entry.slice(entry.indexOf('=') + 1))
   return [...new Set(places)].filter((place) => place !== '' && place !== EVERY_NODE)

@@ -5,7 +5,7 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { someOf } from '../../lib/text/some-of.ts'
 import { addressesOfOpenPort, isLoopback, labelOfPort } from '../networks/publish-addresses.ts'
-import { EVERY_NODE, placeOfPort, portEntryName } from '../networks/publish-on.ts'
+import { EVERY_NODE, labelOfPlaces, placeOfPort, portEntryName } from '../networks/publish-on.ts'
 import type { ComposePorts } from '../rbac/moved-in.ts'
 import { SERVICE } from '../settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../spec.ts'
@@ -37,15 +37,14 @@ export function limitedPorts(
 ): readonly LimitedPorts[] {
   const { Labels = {} } = spec
   if (taken.length === 0 && !Labels[SERVICE.publishOn.label]) return []
-  const written = new Set(spec.EndpointSpec?.Ports?.map(labelOfPort))
-  const isChosen = (port: PortConfig): boolean => !port.PublishedPort || !written.has(labelOfPort(port))
+  const asWritten = writtenForm(spec)
   const had = (range: ComposePorts, port: PortConfig): boolean => {
     const { Protocol = 'tcp', PublishedPort = 0, TargetPort = 0 } = port
     if (range.Service === '') return isIn(range, Protocol, PublishedPort)
-    return range.Service === spec.Name && isChosen(port) && isIn(range, Protocol, TargetPort)
+    return range.Service === spec.Name && !asWritten(port).PublishedPort && isIn(range, Protocol, TargetPort)
   }
   const limited = ports.flatMap((port) => {
-    const place = placeOfPort(Labels, isChosen(port) ? { ...port, PublishedPort: 0 } : port)
+    const place = placeOfPort(Labels, asWritten(port))
     if (place) return place === EVERY_NODE ? [] : { port, pins: [publishPin(Labels, place)] }
     // Such a port exposes nothing, and the programs that use it may run on any node.
     const addresses = addressesOfOpenPort(spec, port)
@@ -59,6 +58,12 @@ export function limitedPorts(
     ports: same.map(({ port }) => port),
     pins: same[0]!.pins,
   }))
+}
+
+/** Takes from an endpoint's port the number that the cluster has chosen. */
+function writtenForm({ EndpointSpec }: ServiceSpec): (port: PortConfig) => PortConfig {
+  const written = new Set(EndpointSpec?.Ports?.map(labelOfPort))
+  return (port) => (written.has(labelOfPort(port)) ? port : { ...port, PublishedPort: 0 })
 }
 
 export function isIn({ Protocol, First, Last }: ComposePorts, protocol: string, number: number): boolean {
@@ -87,13 +92,17 @@ export function portsText(ports: readonly PortConfig[]): string {
   return `${names.length === 1 ? 'port' : 'ports'} ${someOf(names, NAMED_PORTS)}`
 }
 
-/** The words of the command that opens a service's ports on every node. */
-export function openingWords(service: string): readonly string[] {
-  return ['service', 'update', '--label-add', `${SERVICE.publishOn.label}=${EVERY_NODE}`, service]
+/** The words of the command that opens these ports on every node, and leaves the service's others where they are. */
+export function openingWords(spec: ServiceSpec, ports: readonly PortConfig[]): readonly string[] {
+  const opened = new Set(ports.map(writtenForm(spec)).map(portEntryName))
+  const value = labelOfPlaces(spec.EndpointSpec?.Ports ?? [], (port) =>
+    opened.has(portEntryName(port)) ? EVERY_NODE : placeOfPort(spec.Labels, port),
+  )
+  return ['service', 'update', '--label-add', `${SERVICE.publishOn.label}=${value}`, spec.Name ?? '']
 }
 
 /** Says that no node opens these ports, and how to change that. @param state continues "n1, which" */
-export function closedPortsText(service: string, ports: readonly PortConfig[], hosts: string, state: string): string {
-  const command = shellText(['swarmctl', ...openingWords(service)])
-  return `WARNING: ${service} keeps its ${portsText(ports)} on ${hosts}, which ${state}, and no other node answers there. Check their firewalls, and then run \`${command}\`; a host name in place of ${EVERY_NODE} chooses one node`
+export function closedPortsText(spec: ServiceSpec, ports: readonly PortConfig[], hosts: string, state: string): string {
+  const command = shellText(['swarmctl', ...openingWords(spec, ports)])
+  return `WARNING: ${spec.Name} keeps its ${portsText(ports)} on ${hosts}, which ${state}, and no other node answers there. Check their firewalls, and then run \`${command}\`; a host name in place of ${EVERY_NODE} chooses one node`
 }

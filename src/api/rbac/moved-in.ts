@@ -12,9 +12,10 @@ export interface MovedIn {
   readonly PublishOn?: readonly PublishOn[]
 }
 
-/** The label `io.swarmctl.publish-on` as a service has it, or had it when it was removed. `up` creates the service with it again. */
+/** What the label `io.swarmctl.publish-on` says about a service's ports, or said when the service was removed. */
 export interface PublishOn {
   readonly Service: string
+  /** always a list, so that it says nothing about the other ports of a later service with this name */
   readonly Value: string
 }
 

@@ -71,7 +71,7 @@ export async function noteJoinedEncryption(
 export function joinedText({ Stage = 'off', Problem }: NodeEncryptionJson, address: string): string {
   if (Problem && Stage !== 'off') {
     const fate = sendsEncrypted(Stage)
-      ? 'this node gets no tasks, because the cluster encrypts the traffic between its nodes, and this node cannot'
+      ? 'this node gets no tasks and opens no published port, because the cluster encrypts the traffic between its nodes, and this node cannot'
       : 'the cluster wants to encrypt the traffic between its nodes, but still sends in clear. This node gets tasks only if another node holds that up too, because it cannot encrypt'
     return `WARNING: ${fate}: ${Problem}.\nInstall wireguard-tools here, or wireguard-go if the kernel has no WireGuard.\n`
   }

@@ -15,7 +15,9 @@ export const encryptionWait: SharedFilter = {
 
 /** For the node's own status; empty if it does not wait. */
 export function encryptionWaitTexts(node: Node): readonly string[] {
-  return node.awaitsEncryptionSince ? [`it gets no tasks until it encrypts its traffic: ${causeOf(node)}`] : []
+  return node.awaitsEncryptionSince
+    ? [`it gets no tasks and opens no published port until it encrypts its traffic: ${causeOf(node)}`]
+    : []
 }
 
 function causeOf({ dataPath }: Node): string {

@@ -49,7 +49,7 @@ export function closedPortProblem(view: StoreView, service: Service): ProblemJso
     Summary: `${Name} keeps its ${portsText(ports)} on ${host}, which ${STATES[state]}`,
     Cause: `${Name} runs on another node, where ${ports.length === 1 ? 'that port is' : 'these ports are'} closed${spec.Labels?.[SERVICE.publishOn.label] ? '' : ', as under Compose'}`,
     Advice: `${remedy}, or check the other nodes' firewalls and open the ports there; a host name in place of ${EVERY_NODE} chooses one node.`,
-    Command: command(...openingWords(Name)),
+    Command: command(...openingWords(spec, ports)),
     Since: '',
   })
   return { ...problem, Key: `port/${Name}` }
@@ -64,7 +64,7 @@ export function closedPortNotes(view: StoreView, removed: Node): readonly string
   const notes = view.list('service').flatMap(({ spec, endpoint }) =>
     limitedPortsOf(view, spec, endpoint?.ports ?? [])
       .filter(({ pins }) => isClosed(pins))
-      .map(({ ports }) => closedPortsText(spec.Name ?? '', ports, objectName(removed), STATES.removed)),
+      .map(({ ports }) => closedPortsText(spec, ports, objectName(removed), STATES.removed)),
   )
   const more = notes.length > MAX_NOTES ? ['More ports are closed: see `swarmctl status`.'] : []
   return [...notes.slice(0, MAX_NOTES), ...more]

@@ -47,7 +47,7 @@ export function encryptionProblems(view: StoreView, nowMs: number): readonly Pro
     ofNode(node, 'encryption', {
       ...problem,
       Severity: 'critical',
-      Summary: `node ${objectName(node)} gets no tasks, because it does not encrypt its traffic`,
+      Summary: `node ${objectName(node)} gets no tasks and opens no published port, because it does not encrypt its traffic`,
       Cause: `it ${text}`,
       Advice: `${lackOfWireguard(node) ? INSTALL : 'Remove the cause.'} To do without encryption, run "${SWITCH_OFF}".`,
     }),

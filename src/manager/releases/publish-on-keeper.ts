@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { LIMITS } from '../../api/limits.ts'
-import { PUBLISH_ON_LABEL } from '../../api/networks/publish-on.ts'
+import { listOfPlaces, PUBLISH_ON_LABEL, placeOfPort } from '../../api/networks/publish-on.ts'
 import type { StoreObject } from '../../api/objects.ts'
 import { isOfProject } from '../../api/projects/container-names.ts'
 import { isRunService } from '../../api/projects/run-service.ts'
@@ -30,9 +30,10 @@ export class PublishOnKeeper implements Controller {
     const removed = before.filter(({ Service }) => !specs.some(({ Name }) => Name === Service))
     const present = specs
       .filter((spec) => isOfProject(spec) && !isRunService(spec))
-      .flatMap(({ Name: Service = '', Labels: { [PUBLISH_ON_LABEL]: Value } = {} }) =>
-        Value ? { Service, Value } : [],
-      )
+      .flatMap(({ Name: Service = '', Labels, EndpointSpec }) => {
+        const Value = listOfPlaces(EndpointSpec?.Ports ?? [], (port) => placeOfPort(Labels, port))
+        return Value ? { Service, Value } : []
+      })
       .sort((a, b) => compareText(a.Service, b.Service))
     const PublishOn = [...removed.slice(-LIMITS.rememberedPublishOn), ...present]
     if (isDeepStrictEqual(PublishOn, before)) return NOTHING

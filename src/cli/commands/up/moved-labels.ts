@@ -3,13 +3,14 @@
 
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { exposedKeys } from '../../../api/networks/exposed-keys.ts'
+import { labelOfPlaces, placeOfPort } from '../../../api/networks/publish-on.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
 import { mayKeepHostname } from '../../../api/projects/may-keep-hostname.ts'
-import type { MovedIn } from '../../../api/rbac/moved-in.ts'
+import type { MovedIn, PublishOn } from '../../../api/rbac/moved-in.ts'
 import type { NodeJson } from '../../../api/responses/docker-json.ts'
 import { formerNodeName, networkOwnerName } from '../../../api/services/service-labels.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
-import type { ServiceSpec } from '../../../api/spec.ts'
+import type { Labels, ServiceSpec } from '../../../api/spec.ts'
 import { formerHostnamesText } from '../../../api/stacks/former-hostnames.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
@@ -53,16 +54,22 @@ export function withDeployedLabels(
   desired: DesiredStack,
   current: readonly ServiceSpec[],
   exposed: Exposed,
-  { PublishOn = [] }: MovedIn = {},
+  remembered: readonly PublishOn[] = [],
 ): DesiredStack {
-  const remembered = PublishOn.map(({ Service, Value }) => ({ Name: Service, Labels: { [PUBLISH_ON]: Value } }))
   return withSpecs(desired, (spec) => {
-    const { Labels = {} } = [...current, ...remembered].find(({ Name }) => Name === spec.Name) ?? {}
+    const { Labels = {} } = current.find(({ Name }) => Name === spec.Name) ?? { Labels: formerPlaces(spec, remembered) }
     const stays = (label: string): boolean =>
       KEPT.includes(label) || (label === EXPOSE && exposeText(spec, exposed) !== '')
     const kept = Object.entries(Labels).filter(([label]) => stays(label))
     return kept.length > 0 ? { ...spec, Labels: { ...Object.fromEntries(kept), ...spec.Labels } } : spec
   })
+}
+
+/** The label that puts the ports of a removed service where they were. */
+function formerPlaces({ Name, EndpointSpec }: ServiceSpec, remembered: readonly PublishOn[]): Labels {
+  const list = remembered.find(({ Service }) => Service === Name)?.Value
+  const value = list && labelOfPlaces(EndpointSpec?.Ports ?? [], (port) => placeOfPort({ [PUBLISH_ON]: list }, port))
+  return value ? { [PUBLISH_ON]: value } : {}
 }
 
 /** @param plan of the services with their deployed labels; the result is `desired` itself if no service gets anything */

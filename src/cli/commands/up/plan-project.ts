@@ -143,6 +143,8 @@ export async function planProject(
       ? UNREAD_INSTALLATION
       : await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
   const isNew = !movedIn.Guards?.length && !known.some(({ Labels }) => Labels[STACK_LABEL] === stack)
+  // What a trial under this name has opened must not open the ports that Compose has kept on one server.
+  const placesBefore = installation.containers.length > 0 && !movedIn.Guards?.length ? [] : movedIn.PublishOn
   const namesakes =
     current.length === 0 && role === undefined
       ? await checkOtherNames(context, given, project, installation, isNew)
@@ -239,7 +241,7 @@ export async function planProject(
         current,
       )
       return withPulled(
-        withDeployedLabels(withContainerNames(complete, containerNames), current, exposed, movedIn),
+        withDeployedLabels(withContainerNames(complete, containerNames), current, exposed, placesBefore),
         remembered,
         current,
       )

@@ -127,7 +127,7 @@ export function closedPortWarnings(
     if (!own.every(absence)) return []
     const host = hostnames(own)[0] ?? pins[0]!.name
     const state = (own[0] && absence(own[0])) ?? 'is not in the cluster'
-    return printable(closedPortsText(Spec.Name ?? '', ports, host, state))
+    return printable(closedPortsText(Spec, ports, host, state))
   })
 }
 
@@ -185,7 +185,7 @@ export function takenPortsText(
       const where = old
         ? `on ${hosts}, and also on ${old} while they run swarmd 0.9.0`
         : `only on ${hosts}${Labels?.[SERVICE.publishOn.label] ? '' : ', as under Compose'}`
-      return `${Name} opens its ${portsText(ports)} ${where}. To open its ports on every node, run \`${shellText([PROGRAM, ...openingWords(Name)])}\``
+      return `${Name} opens its ${portsText(ports)} ${where}. To open ${ports.length === 1 ? 'it' : 'them'} on every node, run \`${shellText([PROGRAM, ...openingWords(spec, ports)])}\``
     })
   })
   return lines.length > 0 ? `${lines.join('\n')}\n\n` : ''

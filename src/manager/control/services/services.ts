@@ -48,6 +48,7 @@ import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts
 import { externalMoveWarnings } from './external-move-warnings.ts'
 import { freshStartWarnings } from './fresh-start-warnings.ts'
 import { leftVolumeWarnings } from './left-volume-warnings.ts'
+import { publishOnWarnings } from './publish-on-warnings.ts'
 import { randomName } from './random-name.ts'
 import { roleLine } from './role-line.ts'
 import { scaleDownWarnings } from './scale-down-warnings.ts'
@@ -166,6 +167,7 @@ export function specWarnings(view: StoreView, spec: ServiceSpec, before?: Servic
       ...scaleDownWarnings(view, spec),
       ...scaleUpWarnings(view, spec),
       ...externalMoveWarnings(view, spec),
+      ...publishOnWarnings(view, spec, before),
       ...ofRoutes,
     ]),
   ]
