@@ -2,8 +2,9 @@
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
-import { connect } from 'node:http2'
+import { connect, createServer as createH2cServer } from 'node:http2'
 import { createServer } from 'node:https'
+import { createServer as createListener } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
@@ -44,13 +45,13 @@ async function until(fact: () => unknown): Promise<void> {
   while (!fact()) await sleep(20)
 }
 
-t.test('only a certificate without its issuer, or an address, needs the gate', async (t) => {
+t.test('CAs and one self-signed certificate need no gate', async (t) => {
   const isGated = (name: string, ...pems: readonly string[]): boolean => {
     const roots = pems.map((pem) => pem.replace(/-----.*-----|\s/g, ''))
     return transportOf({ tls: { name, roots, verifies: true } }).gate !== undefined
   }
   t.notOk(isGated('nas.test', WEB_ROOT.certPem))
-  t.notOk(isGated('nas.test', NAS.cert, WEB_ROOT.certPem))
+  t.notOk(isGated('nas.test', WEB_ROOT.certPem, OTHER_ROOT.certPem))
   t.notOk(transportOf({ tls: { name: '10.0.0.9', verifies: false } }).gate)
   t.ok(isGated('nas.test', NAS.cert, OTHER_ROOT.certPem))
   t.ok(isGated('fd00::9', WEB_ROOT.certPem))
@@ -199,4 +200,43 @@ t.test('no request fails for a task that has crashed, and none with a body is se
   })
   t.has(await ask('http://pair.test', { method: 'POST', body: 'x' }), { status: 502 })
   t.equal(count, 1)
+})
+
+t.test('requests that arrive together do not hang on a connection that begins with a PROXY header', async (t) => {
+  const direct = { ...LEAVES, 'tls-ca': 'root' }
+  const cases = [
+    ['retried', { protocol: 'https', ...LEAVES }, {}],
+    ['retried-direct', { protocol: 'https', ...direct }, {}],
+    ['calls', { protocol: 'https', ...LEAVES }, { 'content-type': 'application/grpc' }],
+    ['told', { protocol: 'h2c', 'proxy-protocol': 'v1' }, {}],
+  ] as const
+  for (const name of ['retried', 'retried-direct']) tasks.newAddress(name)
+  for (const name of ['retried', 'retried-direct', 'calls']) await secureTask(t, tasks.newAddress(name), NAS)
+  const h2c = createH2cServer((_, response) => response.end())
+  const told = createListener((socket) =>
+    socket.once('data', (chunk: Buffer) => {
+      socket.pause().unshift(chunk.subarray(chunk.indexOf('\r\n') + 2))
+      h2c.emit('connection', socket)
+    }),
+  )
+  await once(told.listen(SECURE_PORT, tasks.newAddress('told')), 'listening')
+  t.teardown(() => void told.close())
+  const services = cases.map(([name, options]) => [name, own(`${name}.test:${SECURE_PORT}`, options)] as const)
+  await serve(Object.fromEntries(services), { objects })
+  for (const [name, , headers] of cases) {
+    const session = connect('https://127.0.0.1', { ca: WEB_ROOT.certPem, servername: `${name}.test` })
+    // Waiting for the name server would spread the requests out.
+    await once(session.request({ ':authority': `${name}.test`, ...headers }).resume(), 'end')
+    await sleep(800)
+    const statuses = Array.from({ length: 30 }, async () => {
+      const call = session.request({ ':authority': `${name}.test`, ...headers }).resume()
+      const answered = once(call, 'response', { signal: AbortSignal.timeout(8000) })
+      return answered.then(
+        ([answer]) => (answer as Record<string, unknown>)[':status'],
+        () => 'no answer',
+      )
+    })
+    t.same([...new Set(await Promise.all(statuses))], [200], name)
+    session.destroy()
+  }
 })

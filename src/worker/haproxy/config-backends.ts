@@ -1,7 +1,7 @@
 // The sections of HAProxy's configuration that reach tasks: a back end for each transport, and the relay for a second attempt.
 
 import { throughGate } from './config-gate.ts'
-import { FOREVER, found, lines, PROGRAM_FOLDER, socket, TCP } from './config-words.ts'
+import { FOREVER, found, lines, PROGRAM_FOLDER, socket, TCP, UNSHARED } from './config-words.ts'
 import { proxyProtocolOption, rootsPath, type Transport } from './transports.ts'
 
 /** The type of the field of the PROXY protocol in which a request tells the relay where it must go. */
@@ -56,7 +56,7 @@ const FROM_RELAY = `acl relayed srv_name -m beg relay
 
 function relayServer(name: string, options = ''): string {
   const order = `set-proxy-v2-tlv-fmt(${ORDER_FIELD}) %[lua.order]`
-  return `server ${name} ${socket('relay.sock')} pool-max-conn 0 send-proxy-v2 ${order} ${options}`
+  return `server ${name} ${socket('relay.sock')} ${UNSHARED} send-proxy-v2 ${order} ${options}`
 }
 
 /**
@@ -113,6 +113,9 @@ const NO_CLIENT = `http-request set-src ipv4(0.0.0.0)
 export function backends(transport: Transport): readonly string[] {
   const { id, isH2c, trust, gate, proxyProtocol } = transport
   const server = gate ? throughGate(transport, 'h1') : directServer(transport)
+  // Without pool-low-conn, the pool would hold only as many connections as are in use at once, for all services together.
+  const pool = `pool-conn-name date(0,ms),div(${POOL_MS}),concat(,txn.sni) pool-purge-delay 500ms pool-low-conn 10000`
+  const [pooled, fresh] = isH2c && proxyProtocol ? [UNSHARED, UNSHARED] : [pool, 'pool-max-conn 0']
   const common = `retries 1
   retry-on conn-failure empty-response
   option redispatch 1
@@ -129,9 +132,8 @@ export function backends(transport: Transport): readonly string[] {
   ${trust ? otherVersion(transport) : ''}
   use-server %[var(txn.server)] if ${found('server')}
   use-server pooled if TRUE
-  # Without pool-low-conn, the pool would hold only as many connections as are in use at once, for all services together.
-  server pooled ${server} pool-conn-name date(0,ms),div(${POOL_MS}),concat(,txn.sni) pool-purge-delay 500ms pool-low-conn 10000
-  server fresh ${server} pool-max-conn 0
+  server pooled ${server} ${pooled}
+  server fresh ${server} ${fresh}
   # Only while HAProxy chooses the next server can it tell how the first attempt has failed, and it needs two servers to choose from.
   balance hash lua.judge
   ${lines(['relay', 'relay2'].map((name) => relayServer(name, isH2c || trust ? 'proto h2 ws h1' : '')))}`
@@ -158,7 +160,7 @@ function otherVersion(transport: Transport): string {
   const unlessRelayed = '!{ var(txn.server) -m str relay }'
   if (transport.gate)
     return `use-server grpc if { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' } ${unlessRelayed}
-  server grpc ${throughGate(transport, 'h2')} pool-max-conn 0`
+  server grpc ${throughGate(transport, 'h2')} ${UNSHARED}`
   // HAProxy would pass an answer from HTTP/2 on in chunks, which HTTP/1.0 does not know.
   return `use-server http1 if { req.ver 1.0 } ${unlessRelayed}
   server http1 ${directServer(transport).replace('alpn h2,', 'alpn ')} pool-max-conn 0`

@@ -20,6 +20,12 @@ export const TCP = `mode tcp
   no option http-drop-request-trailers
   timeout server-fin 1s`
 
+/**
+ * Options for a server that gets a PROXY header and HTTP/2. If a second request joins a connection before that header is sent, HAProxy
+ * starts the handshake again, and both hang for ever. So each request has its own connection.
+ */
+export const UNSHARED = 'pool-max-conn 0 pool-conn-name txn.id32'
+
 export function socket(name: string): string {
   return `unix@${PROXY_FOLDER}/${name}`
 }
