@@ -1,7 +1,7 @@
 // Tasks whose certificate the real HAProxy cannot verify alone: one that is trusted without its CA, and one with an IP address.
 
 import { once } from 'node:events'
-import { type IncomingMessage, request } from 'node:http'
+import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, createServer as createH2cServer } from 'node:http2'
 import { createServer } from 'node:https'
 import { createServer as createListener } from 'node:net'
@@ -21,7 +21,7 @@ import { DAY_MS, issue, SECURE_PORT, secureTask, trusting } from './support/secu
 
 enterOwnNetwork()
 t.setTimeout(120_000)
-const { tasks, serve, load, log, reloads, workers } = await realProxy(t)
+const { tasks, serve, load, log, reloads, workers, pid, exited } = await realProxy(t)
 const OTHER_ROOT = newWebRoot('other', { nowMs: Date.now(), random: new SeededRandom(2) })
 const NAMES = { dnsNames: ['nas.test'], addresses: [[10, 0, 0, 9]] }
 const NAS = issue(NAMES)
@@ -239,4 +239,32 @@ t.test('requests that arrive together do not hang on a connection that begins wi
     t.same([...new Set(await Promise.all(statuses))], [200], name)
     session.destroy()
   }
+})
+
+// This one ends the proxy.
+t.test('after the stop signal, open connections still have the gate and the relay', async (t) => {
+  const waiting: ServerResponse[] = []
+  await tasks.start('auth', (_, response) => void waiting.push(response))
+  tasks.newAddress('last')
+  await secureTask(t, tasks.newAddress('last'), NAS)
+  const last = secure('last.test', { ...LEAVES, 'forward-auth': 'http://auth:8080/' })
+  await serve({ last, auth: own('http://auth.test') }, { objects })
+  const agent = new Agent({ keepAlive: true })
+  const askOnKept = async (host: string): Promise<number | undefined> => {
+    const sent = request({ host: '127.0.0.1', method: 'POST', agent, headers: { host } }).end('x')
+    const [answer] = (await once(sent, 'response')) as [IncomingMessage]
+    await text(answer)
+    return answer.statusCode
+  }
+  await askOnKept('none.test')
+  const early = ask('http://last.test')
+  await until(() => waiting.length === 1)
+  process.kill(pid, 'SIGUSR1')
+  while (await ask('http://none.test').catch(() => false)) await sleep(10)
+  const late = askOnKept('last.test')
+  while (waiting.length < 2 && !(await Promise.race([late, sleep(10)])));
+  for (const response of waiting) response.end()
+  t.has(await early, { status: 200 })
+  t.equal(await late, 200)
+  t.equal(await exited, 0)
 })

@@ -8,6 +8,9 @@ export const PROGRAM = 'program'
 export const PROGRAM_FOLDER = `${TABLE_FOLDER}/${PROGRAM}`
 export const CERTIFICATE_LIST = 'certificates.list'
 export const ADMIN_SOCKET = 'admin.sock'
+/** The variable of the environment that makes a process the stand-in (haproxy.ts), and the socket that it opens last. */
+export const STAND_IN = 'STAND_IN'
+export const STAND_IN_SOCKET = 'stand-in.sock'
 export const BCRYPT_SOCKET = 'bcrypt.sock'
 /** A map with the one key `table`, whose value the worker raises after each change of the table. */
 export const VERSION_MAP = 'version.map'

@@ -17,6 +17,8 @@ import {
   found,
   lines,
   PROGRAM_FOLDER,
+  STAND_IN,
+  STAND_IN_SOCKET,
   socket,
   VERSION_MAP,
 } from './config-words.ts'
@@ -43,13 +45,16 @@ export function configFiles(options: ConfigOptions): ReadonlyMap<string, string>
   const sections = [
     GLOBAL,
     DEFAULTS,
+    `.if !defined(${STAND_IN})`,
     visitors(options),
     ...balancers(options),
+    '.endif',
     RELAY,
     KNOCK,
     CHECKS,
     ...transports.flatMap(backends),
     ...gateSections(transports),
+    STAND_IN_READY,
   ]
   return new Map([
     ...transports.flatMap(({ id, trust }) =>
@@ -75,8 +80,10 @@ function trustedPem(der: string): string {
 }
 
 const GLOBAL = `global
-  stats socket ${PROXY_FOLDER}/${ADMIN_SOCKET} level admin
+.if !defined(${STAND_IN})
+  stats socket ${PROXY_FOLDER}/${ADMIN_SOCKET} level admin expose-fd listeners
   mworker-max-reloads ${MAX_RELOADS}
+.endif
   # By default, HAProxy takes memory for a million connections.
   fd-hard-limit 131072
   # The header of a request or an answer must fit into one buffer, beside what the proxy adds.
@@ -112,6 +119,11 @@ const GLOBAL = `global
 ring nowhere
   size 4096
   maxlen 80`
+
+const STAND_IN_READY = `.if defined(${STAND_IN})
+frontend ready
+  bind ${socket(STAND_IN_SOCKET)}
+.endif`
 
 const failurePage = (status: number, text: string): string =>
   `http-error status ${status} content-type "text/plain; charset=utf-8" string "${text}\\n"`
