@@ -241,6 +241,21 @@ t.test('requests that arrive together do not hang on a connection that begins wi
   }
 })
 
+t.test('a handshake may take longer than a plain connection', async (t) => {
+  const server = createServer(NAS, (_, response) => response.end())
+  const listener = createListener({ pauseOnConnect: true }, (socket) => {
+    socket.on('error', () => {})
+    setTimeout(() => server.emit('connection', socket), 2300)
+  })
+  const address = tasks.newAddress('slow')
+  tasks.addresses.set('direct', [address])
+  await once(listener.listen(SECURE_PORT, address), 'listening')
+  t.teardown(() => void listener.close())
+  const direct = secure('direct.test', { ...LEAVES, 'tls-ca': 'root' })
+  await serve({ slow: secure('slow.test', LEAVES), direct }, { objects })
+  t.has(await Promise.all([ask('http://slow.test'), ask('http://direct.test')]), [{ status: 200 }, { status: 200 }])
+})
+
 // This one ends the proxy.
 t.test('after the stop signal, open connections still have the gate and the relay', async (t) => {
   const waiting: ServerResponse[] = []

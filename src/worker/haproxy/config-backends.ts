@@ -1,7 +1,7 @@
 // The sections of HAProxy's configuration that reach tasks: a back end for each transport, and the relay for a second attempt.
 
 import { throughGate } from './config-gate.ts'
-import { FOREVER, found, lines, PROGRAM_FOLDER, socket, TCP, UNSHARED } from './config-words.ts'
+import { FOREVER, found, HANDSHAKE_TIMEOUT, lines, PROGRAM_FOLDER, socket, TCP, UNSHARED } from './config-words.ts'
 import { proxyProtocolOption, rootsPath, type Transport } from './transports.ts'
 
 /** The type of the field of the PROXY protocol in which a request tells the relay where it must go. */
@@ -120,6 +120,7 @@ export function backends(transport: Transport): readonly string[] {
   retry-on conn-failure empty-response
   option redispatch 1
   http-reuse always
+  ${trust ? HANDSHAKE_TIMEOUT : ''}
   # Some programs write a space into a header's name. Browsers refuse such an answer, so the header goes.
   option accept-unsafe-violations-in-http-response
   http-response del-header " " -m sub

@@ -3,7 +3,7 @@
 // check. So such a request goes in clear to the gate, which makes the TLS connection and holds all bytes until scripts/gate.lua agrees.
 
 import { createHash } from 'node:crypto'
-import { FOREVER, found, lines, socket, TCP } from './config-words.ts'
+import { FOREVER, found, HANDSHAKE_TIMEOUT, lines, socket, TCP } from './config-words.ts'
 import { proxyProtocolOption, rootsPath, type Transport } from './transports.ts'
 
 /** The type of the field of the PROXY protocol that has `BACKEND|ADDRESS|NAME`. */
@@ -48,6 +48,7 @@ function gateBackends(transport: Transport): readonly string[] {
     const server = `0.0.0.0:0 ssl sni var(txn.sni) alpn ${alpn} no-ssl-reuse ${proxyProtocolOption(transport)}`
     return `backend gate-${id}-${protocol}
   ${TCP}
+  ${HANDSHAKE_TIMEOUT}
   retries ${hasIssuers && own.length > 0 ? 1 : 0}
   option redispatch 1
   acl trusted srv_name -m str issued

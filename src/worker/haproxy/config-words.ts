@@ -18,6 +18,9 @@ export const VERSION_MAP = 'version.map'
 /** HAProxy has no value for "no limit" that a single request can take on. */
 export const FOREVER = '24d'
 
+/** A small device may need seconds for a handshake, and HAProxy has one limit for the connection and the handshake together. */
+export const HANDSHAKE_TIMEOUT = 'timeout connect 10s'
+
 /** The first lines of a section that passes bytes on to a task. */
 export const TCP = `mode tcp
   no option http-drop-request-trailers
