@@ -1,6 +1,8 @@
 // Tasks whose certificate the real HAProxy cannot verify alone: one that is trusted without its CA, and one with an IP address.
 
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, createServer as createH2cServer } from 'node:http2'
 import { createServer } from 'node:https'
@@ -17,7 +19,7 @@ import { labelSites, WEB_ROOT } from '../support/label-sites.ts'
 import { own } from '../support/own-labels.ts'
 import { enterOwnNetwork } from '../support/own-network.ts'
 import { ask, realProxy } from '../support/real-proxy.ts'
-import { DAY_MS, issue, SECURE_PORT, secureTask, trusting } from './support/secure-tasks.ts'
+import { DAY_MS, type Identity, issue, SECURE_PORT, secureTask, trusting } from './support/secure-tasks.ts'
 
 enterOwnNetwork()
 t.setTimeout(120_000)
@@ -41,6 +43,15 @@ function secure(host: string, options: Labels): Labels {
   return own(`http://${host}:${SECURE_PORT}`, { protocol: 'https', ...options })
 }
 
+const NAMED = '-addext subjectAltName=DNS:nas.test -addext basicConstraints=CA:false'
+
+/** A certificate of a kind that our own code does not issue. Its files stay in the test's own /run. */
+function made(name: string, options: string): Identity {
+  const line = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=${name} -keyout ${name}.key ${options}`
+  execFileSync('openssl', [...line.split(' '), '-out', `${name}.pem`], { cwd: '/run', stdio: 'pipe' })
+  return { cert: readFileSync(`/run/${name}.pem`, 'utf8'), key: readFileSync(`/run/${name}.key`, 'utf8') }
+}
+
 async function until(fact: () => unknown): Promise<void> {
   while (!fact()) await sleep(20)
 }
@@ -52,6 +63,7 @@ t.test('CAs and one self-signed certificate need no gate', async (t) => {
   }
   t.notOk(isGated('nas.test', WEB_ROOT.certPem))
   t.notOk(isGated('nas.test', WEB_ROOT.certPem, OTHER_ROOT.certPem))
+  t.notOk(isGated('nas.test', made('self', NAMED).cert))
   t.notOk(transportOf({ tls: { name: '10.0.0.9', verifies: false } }).gate)
   t.ok(isGated('nas.test', NAS.cert, OTHER_ROOT.certPem))
   t.ok(isGated('fd00::9', WEB_ROOT.certPem))
@@ -200,6 +212,27 @@ t.test('no request fails for a task that has crashed, and none with a body is se
   })
   t.has(await ask('http://pair.test', { method: 'POST', body: 'x' }), { status: 502 })
   t.equal(count, 1)
+})
+
+t.test('a certificate in tls-ca counts whatever stands beside it, and a CA may have names', async (t) => {
+  const root = made('root', '-days 2')
+  const middle = made('middle', '-CA root.pem -CAkey root.key -addext subjectAltName=DNS:ca.test')
+  const weak = { ...made('weak', `-CA root.pem -CAkey root.key -sha1 ${NAMED}`), ciphers: 'DEFAULT@SECLEVEL=0' }
+  const twins = [made('twin', NAMED), made('twin', NAMED)] as const
+  const cases = [
+    ['a CA with a name', made('leaf', `-CA middle.pem -CAkey middle.key ${NAMED}`), [middle]],
+    ['SHA-1, beside its CA', weak, [weak, root]],
+    ['the first of one subject', twins[0], twins],
+    ['the second of one subject', twins[1], twins],
+  ] as const
+  await serve(
+    Object.fromEntries(cases.map((_, at) => [`c${at}`, secure(`c${at}.test`, { ...LEAVES, 'tls-ca': `c${at}` })])),
+    { objects: cases.map(([, , trusted], at) => trusting(`c${at}`, ...trusted.map(({ cert }) => cert))) },
+  )
+  for (const [at, [title, identity]] of cases.entries()) {
+    await secureTask(t, tasks.newAddress(`c${at}`), identity)
+    t.has(await ask(`http://c${at}.test`), { status: 200 }, title)
+  }
 })
 
 t.test('requests that arrive together do not hang on a connection that begins with a PROXY header', async (t) => {

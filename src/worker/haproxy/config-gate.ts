@@ -40,9 +40,8 @@ export function throughGate({ id }: Transport, protocol: keyof typeof PROTOCOLS)
 
 /** OpenSSL verifies the chain at the server `issued`. If that fails, or no root could issue, `own` takes only a listed certificate. */
 function gateBackends(transport: Transport): readonly string[] {
-  const { id, trust, gate } = transport
-  const own = gate?.ownCertificates ?? []
-  const hasIssuers = typeof trust !== 'object' || trust.length > own.length
+  const { id, gate } = transport
+  const { ownCertificates: own, hasIssuers } = gate!
   const digests = own.map((der) => createHash('sha256').update(der, 'base64').digest('hex'))
   return Object.entries(PROTOCOLS).map(([protocol, alpn]) => {
     const server = `0.0.0.0:0 ssl sni var(txn.sni) alpn ${alpn} no-ssl-reuse ${proxyProtocolOption(transport)}`

@@ -14,7 +14,7 @@ export interface Transport {
   /** undefined: no TLS; a list: the trusted roots, each as DER in base64 */
   readonly trust: undefined | 'any' | 'public' | readonly string[]
   /** set if HAProxy cannot verify the certificate alone (config-gate.ts), with those of `trust` that count without their issuer */
-  readonly gate?: { readonly ownCertificates: readonly string[] } | undefined
+  readonly gate?: { readonly ownCertificates: readonly string[]; readonly hasIssuers: boolean } | undefined
 }
 
 const PUBLIC_ROOTS = '/etc/ssl/certs/ca-certificates.crt'
@@ -52,21 +52,24 @@ export function digestOf(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 24)
 }
 
-/** HAProxy compares only names, and OpenSSL trusts a server's own certificate only together with its issuer. */
+/**
+ * HAProxy compares only names. And OpenSSL judges a server's own certificate by its issuer, or by another of the same subject, even if it
+ * is listed. It is sure to accept only one that has signed itself and stands alone.
+ */
 function gateFor({ name, roots = [] }: Trust): Transport['gate'] {
   const certificates = roots.map((der) => new X509Certificate(Buffer.from(der, 'base64')))
-  // Some tools mark a server's certificate as a CA; its names give it away.
-  const isOfServer = ({ ca, subjectAltName }: X509Certificate): boolean => !ca || subjectAltName !== undefined
-  const bySubject = new Map(certificates.map((one) => [one.subject, one]))
-  const hasIssuer = (one: X509Certificate): boolean =>
-    isSignedBy(one, one) || isSignedBy(one, bySubject.get(one.issuer))
-  const ownCertificates = roots.filter((_, at) => isOfServer(certificates[at]!) && !hasIssuer(certificates[at]!))
-  return ownCertificates.length > 0 || isIP(name) !== 0 ? { ownCertificates } : undefined
+  // Some tools mark a server's certificate as a CA, and some CAs have names. Such a certificate counts as both.
+  const isOfServer = ({ subjectAltName = '' }: X509Certificate): boolean =>
+    /(^|, )(DNS|IP Address):/.test(subjectAltName)
+  const ownCertificates = roots.filter((_, at) => isOfServer(certificates[at]!))
+  const hasIssuers = ownCertificates.length === 0 || certificates.some((one) => one.ca || !isOfServer(one))
+  const isUsual = ownCertificates.length === 0 || (roots.length === 1 && isSelfSigned(certificates[0]!))
+  return isUsual && isIP(name) === 0 ? undefined : { ownCertificates, hasIssuers }
 }
 
-function isSignedBy(one: X509Certificate, issuer: X509Certificate | undefined): boolean {
+function isSelfSigned(one: X509Certificate): boolean {
   try {
-    return issuer?.subject === one.issuer && one.verify(issuer.publicKey)
+    return one.subject === one.issuer && one.verify(one.publicKey)
   } catch {
     // A key of an unknown type must not fail the routes of other services.
     return false
