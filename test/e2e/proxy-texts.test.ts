@@ -124,12 +124,15 @@ t.test('each regular expression that labels may have compiles, and matches as in
   t.same(differing, [])
 })
 
-t.test('after a replacement, an expression still sees the sign before its next match', async (t) => {
+t.test('a replacement sees the sign before its next match, and cuts no escape', async (t) => {
   const cases = [
     [String.raw`\ba`, '/aa-a', '/Xa-X'],
     [String.raw`a|\Bb`, '/ab-b', '/XX-b'],
     [String.raw`[a-z]+\.php`, '/a.phpb.php', '/XX'],
     ['^/|a', '//a/', '/X/X/'],
+    [String.raw`\d+`, '/1/caf%C3%A9/%202', '/X/caf%C3%A9/%20X'],
+    ['a*', '/%C3%A9', '/X/X%C3%A9X'],
+    ['%20|%C3%A9', '/a%20%C3%A9', '/aXX'],
   ] as const
   await load(
     cases.map(([regex], at) => siteOf(`r${at}.test`, [routeOf({ steps: [{ kind: 'replace-path', regex, to: 'X' }] })])),

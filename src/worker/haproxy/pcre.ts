@@ -7,19 +7,31 @@ export type Pcre = {
   readonly groups?: Readonly<Record<string, string>>
 }
 
+interface Use {
+  /** the numbers of the groups that are needed */
+  readonly groups?: readonly number[]
+  /** false: for the rest of a text after a match. The sign before that rest must come first, for `\b` and `^`. */
+  readonly isAtStart?: boolean
+  /** whether a match must leave each escape whole, or take all of it */
+  readonly isForPath?: boolean
+}
+
 /** PCRE2 backtracks, so a request could keep it busy for years. This many steps take a few milliseconds. */
 const MAX_STEPS = 1_000_000
 const TOKEN = /\\.|\[\^?(?:\\.|[^\]])+\]|\(\?P<\w+>|\(\??|./gs
 const SET = String.raw`(\.|\\[dDsSwW]|\[\^?(?:\\.|[^\]])+\])`
+/** Holds at each place of a path that is neither within an escape nor between the escapes of one letter. */
+const BETWEEN_SIGNS = '(?<!%|%.)(?!(?<=%[89A-Fa-f].)%[89ABab])'
 const LEADING_RUN = new RegExp(String.raw`^(?:${SET}[*+]|\(${SET}[*+]\??\)(?![*+?{]))`)
 
 /**
  * The result also matches if `regex` does not, but then without groups. HAProxy reports too many steps as no match, and a guard must be
  * able to tell the two apart.
- * @param groups the numbers of the groups that are needed
- * @param isAtStart false: for the rest of a text after a match. The sign before that rest must come first, for `\b` and `^`.
  */
-export function pcreOf(regex: string, groups: readonly number[] = [], isAtStart = true): Pcre {
+export function pcreOf(regex: string, { groups = [], isAtStart = true, isForPath = false }: Use = {}): Pcre {
+  const edge = isForPath ? BETWEEN_SIGNS : ''
+  // An escape may end in the middle of a run.
+  const start = isForPath ? `(?>(?<=%..)|${startTest(regex)})` : startTest(regex)
   const capturing = (wanted: number): string => {
     let count = 0
     const body = regex.replace(TOKEN, (token) => {
@@ -29,7 +41,7 @@ export function pcreOf(regex: string, groups: readonly number[] = [], isAtStart 
       return token.startsWith('[') ? classOf(token) : token
     })
     // PCRE2 does not count the steps of a repeat that it has made possessive.
-    return `(*NO_AUTO_POSSESS)(*LIMIT_MATCH=${MAX_STEPS})^${isAtStart ? '' : '(?s:.)'}(?:(|(?s:.+?)${startTest(regex)})(${body})|)`
+    return `(*NO_AUTO_POSSESS)(*LIMIT_MATCH=${MAX_STEPS})^${isAtStart ? '' : '(?s:.)'}(?:(|(?s:.+?)${start})${edge}(${body})${edge}|)`
   }
   const each = Object.fromEntries(groups.map((group) => [group, capturing(group)]))
   return { first: capturing(0), ...(groups.length > 0 && { groups: each }) }

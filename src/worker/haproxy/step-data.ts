@@ -68,10 +68,11 @@ function stepData(step: Step, peer: (one: Peer) => LuaValue): LuaValue {
     case 'replace-path':
     case 'redirect-regex': {
       const groups = [...step.to.matchAll(/\$(\d)/g)].map(([, group]) => Number(group))
-      return { ...step, regex: pcreOf(step.regex, groups), later: pcreOf(step.regex, groups, false) }
+      const use = { groups, isForPath: step.kind === 'replace-path' }
+      return { ...step, regex: pcreOf(step.regex, use), later: pcreOf(step.regex, { ...use, isAtStart: false }) }
     }
     case 'strip-regex':
-      return { kind: step.kind, regexes: step.regexes.map((regex) => pcreOf(`^(?:${regex})`)) }
+      return { kind: step.kind, regexes: step.regexes.map((regex) => pcreOf(`^(?:${regex})`, { isForPath: true })) }
     case 'allow-hosts':
     case 'cookie':
     case 'max-body':
