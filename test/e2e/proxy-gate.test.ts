@@ -241,11 +241,14 @@ t.test('requests that arrive together do not hang on a connection that begins wi
     ['retried', { protocol: 'https', ...LEAVES }, {}],
     ['retried-direct', { protocol: 'https', ...direct }, {}],
     ['calls', { protocol: 'https', ...LEAVES }, { 'content-type': 'application/grpc' }],
+    ['clear', { protocol: 'h2c' }, {}],
     ['told', { protocol: 'h2c', 'proxy-protocol': 'v1' }, {}],
   ] as const
-  for (const name of ['retried', 'retried-direct']) tasks.newAddress(name)
+  for (const name of ['retried', 'retried-direct', 'clear']) tasks.newAddress(name)
   for (const name of ['retried', 'retried-direct', 'calls']) await secureTask(t, tasks.newAddress(name), NAS)
   const h2c = createH2cServer((_, response) => response.end())
+  await once(h2c.listen(SECURE_PORT, tasks.newAddress('clear')), 'listening')
+  t.teardown(() => void h2c.close())
   const told = createListener((socket) =>
     socket.once('data', (chunk: Buffer) => {
       socket.pause().unshift(chunk.subarray(chunk.indexOf('\r\n') + 2))

@@ -124,7 +124,7 @@ export function backends(transport: Transport): readonly string[] {
   # Some programs write a space into a header's name. Browsers refuse such an answer, so the header goes.
   option accept-unsafe-violations-in-http-response
   http-response del-header " " -m sub
-  ${isH2c ? H2C_TARGET : ''}
+  ${isH2c ? lines([H2C_TARGET, 'http-request set-var(txn.h2c) bool(1)']) : ''}
   http-request set-retries 0 if ${found('last')}
   http-request set-timeout server var(txn.timeout) if ${found('timeout')}
   http-response set-timeout server ${FOREVER} if ${found('timeout')}

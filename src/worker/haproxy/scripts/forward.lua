@@ -114,7 +114,8 @@ end
 -- Notes what has become of the first attempt.
 function forward.judge(txn, request)
   local was_sent = txn.f:bc_timer_connect() >= 0
-  local may_have_missed = txn.f:bc_reused() or request.target.isGated
+  -- Over h2c too, HAProxy reports a refused connection as one that was made and then lost.
+  local may_have_missed = txn.f:bc_reused() or request.target.isGated or txn:get_var('txn.h2c')
   request.phase = not was_sent and 'unsent' or request.is_repeatable and may_have_missed and 'repeat' or 'lost'
 end
 
