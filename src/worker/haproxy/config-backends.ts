@@ -137,7 +137,9 @@ export function backends(transport: Transport): readonly string[] {
   server fresh ${server} ${fresh}
   # Only while HAProxy chooses the next server can it tell how the first attempt has failed, and it needs two servers to choose from.
   balance hash lua.judge
-  ${lines(['relay', 'relay2'].map((name) => relayServer(name, isH2c || trust ? 'proto h2 ws h1' : '')))}`
+  ${lines(['relay', 'relay2'].map((name) => relayServer(name, isH2c || trust ? 'proto h2 ws h1' : '')))}
+  # Over HTTP/2, the relay's 413 would end with its stream.
+  ${relayServer('relay-http1', 'weight 0')}`
   const filters = {
     '': '',
     '-gzip': COMPRESSION,
@@ -158,7 +160,7 @@ function directServer(transport: Transport): string {
 
 /** With TLS, some requests need another version of HTTP than the usual server speaks. @returns the rule, and the server for them */
 function otherVersion(transport: Transport): string {
-  const unlessRelayed = '!{ var(txn.server) -m str relay }'
+  const unlessRelayed = '!{ var(txn.server) -m beg relay }'
   if (transport.gate)
     return `use-server grpc if { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' } ${unlessRelayed}
   server grpc ${throughGate(transport, 'h2')} ${UNSHARED}`

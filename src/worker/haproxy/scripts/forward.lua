@@ -95,7 +95,8 @@ function forward.start(request)
   -- still sending.
   local is_counted_there = request.counts_body and has_body
   if request.pages or is_counted_there then
-    txn:set_var('txn.server', 'relay')
+    local is_grpc = (txn.f:req_fhdr('content-type') or ''):find('^application/grpc')
+    txn:set_var('txn.server', is_counted_there and not is_grpc and 'relay-http1' or 'relay')
   elseif not is_whole and not backend.isH2c then
     -- If a reused connection breaks and HAProxy lacks a copy of the request, it hangs up on the client, and a browser sends it again.
     txn:set_var('txn.server', 'fresh')
@@ -141,7 +142,8 @@ function forward.relay(request)
   local phase = target.phase
   if phase == 'lost' then
     txn:set_var('txn.address', target.address)
-    return answers.failure(502, 'the task has closed the connection without an answer')
+    local doubt = target.isGated and ', or its certificate is invalid' or ''
+    return answers.failure(502, 'the task has closed the connection without an answer' .. doubt)
   end
   local address = phase == 'first' and (target.address or choose(request, target))
   if not address then
