@@ -41,7 +41,7 @@ const UNALLOCATED: Difference = { why: 'no allocator runs in this test', endpoin
 const OVERLAP: Difference = {
   why: 'warns of start-first with a volume',
   warning:
-    "with start-first, the old and the new task of full write to the volume v at the same time, which damages most databases. The volume's label io.swarmctl.writers=1 stops the old task first; io.swarmctl.writers=any ends this warning",
+    "with start-first, the old and the new task of full write to the volume v at the same time, which damages most databases. The service's label io.swarmctl.writers=1 stops the old task first; io.swarmctl.writers=any ends this warning",
 }
 
 const container = (fields: object, task: object = {}) => ({

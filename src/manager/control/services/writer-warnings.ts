@@ -45,8 +45,9 @@ function overlapWarning(view: StoreView, spec: ServiceSpec): string | undefined 
   if (!mount) return undefined
   if (isSoleServer(view, spec))
     return `${spec.Name} is a database server, so it is updated stop-first: with start-first, two servers would run on its data`
-  const [kind, holder] = mount.Type === 'bind' ? ['folder', 'service'] : ['volume', 'volume']
-  return `with start-first, the old and the new task of ${spec.Name} write to the ${kind} ${mount.Source} at the same time, which damages most databases. The ${holder}'s label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`
+  const kind = mount.Type === 'bind' ? 'folder' : 'volume'
+  // The volume of a project's folder has no place for a label, and the service's holds for all its mounts.
+  return `with start-first, the old and the new task of ${spec.Name} write to the ${kind} ${mount.Source} at the same time, which damages most databases. The service's label ${WRITERS_LABEL}=1 stops the old task first; ${WRITERS_LABEL}=any ends this warning`
 }
 
 /**
