@@ -134,7 +134,9 @@ t.test('after a drain, the guard stays until the commands of down have brought t
   t.match(advice, /\/left\/data has moved from n2 to n1/)
   t.match(advice, /an anonymous volume on n2 was copied/)
   t.match(await user.attempt('docker compose up -d'), BLOCKED)
-  t.match(await user.type(stepsIn(advice)), LIFTED)
+  const rest = await user.type(stepsIn(advice))
+  t.match(await user.attempt('docker compose up -d'), BLOCKED, 'the anonymous volume is not back yet')
+  t.match(await user.type(stepsIn(rest)), LIFTED)
   await user.type('docker compose start')
   t.equal(
     await user.type("docker compose exec -T db sh -c 'cat /named/f /anonymous/f /folder/f | xargs'"),
@@ -185,4 +187,19 @@ t.test('a project that 0.9.0 has moved gets the guard after the upgrade', option
   t.match(await user.type('swarmctl down'), /\.\/data is outdated.*\{\.\/data: folder\}/s)
   t.match(await user.attempt('docker compose start'), BLOCKED)
   await user.type('swarmctl compose down --lift-guard; docker compose start')
+})
+
+t.test('the commands of down bring back the last write to a mounted file, with its owner', options(), async (t) => {
+  const write = 'n=$$((n+1)); echo $$n >>/users; echo $$n >>/data/acknowledged'
+  const command = `[sh, -c, 'trap exit TERM; while :; do ${write}; sleep 0.1; done']`
+  const app = `${BOX}, user: "1000", restart: always, command: ${command}, volumes: [./users:/users, ./data:/data]`
+  const user = installation(t, 'owned', `services: {app: {${app}}}`)
+  await user.type('mkdir data; echo 0 >users; chown 1000 users data; docker compose up -d; docker compose stop')
+  await user.type('swarmctl up')
+  await waitFor('a kept write', () => user.type('swarmctl volume ls | grep owned_app.written'), WAIT_MS)
+  const advice = await user.type('swarmctl down')
+  const copy = (step: string): string => step.replace(':PATH', ':/users').replace('./PATH', 'users')
+  const steps = advice.replace(/# for each changed file: (.*)/, (_, step: string) => copy(step))
+  t.match(await user.type(stepsIn(steps)), LIFTED)
+  t.equal(await user.type('tail -3 users; stat -c %u users'), await user.type('tail -3 data/acknowledged; echo 1000'))
 })
