@@ -32,6 +32,7 @@ import { configRoutes, nodeRoutes, secretRoutes } from './cluster/swarm/object-r
 import { retirementRoutes } from './cluster/swarm/retirement-routes.ts'
 import { swarmRoutes } from './cluster/swarm/swarm-routes.ts'
 import { carryRoutes } from './cluster/volumes/carry-routes.ts'
+import { exportRoutes } from './cluster/volumes/export-routes.ts'
 import { stackVolumeRoutes } from './cluster/volumes/stack-volumes.ts'
 import { volumeArchiveRoutes } from './cluster/volumes/volume-archive-routes.ts'
 import { volumeRoutes } from './cluster/volumes/volume-routes.ts'
@@ -71,6 +72,7 @@ export function apiRoutes(
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),
+    ...exportRoutes(server),
     ...carryRoutes(server),
     writtenFilesRoute(server),
     ...waitingFolderRoutes(),

@@ -29,6 +29,21 @@ export async function writeArchive(directory: string, output: Writable, signal: 
   await ended
 }
 
+/** Like `writeArchive`, for `.` or one file of the directory, which the archive calls `name`. */
+export async function writeRenamed(
+  directory: string,
+  member: string,
+  name: string,
+  output: Writable,
+  signal: AbortSignal,
+): Promise<void> {
+  // With S, the targets of symbolic links stay as they are.
+  const renaming = `--transform=s,${member === '.' ? '^\\.' : '.*'},${name},S`
+  const args = ['--create', '--format=posix', '--sparse', '--no-unquote', renaming, ...FLAGS]
+  const { child, ended } = startProgram('tar', [...args, `--directory=${directory}`, member], { signal, isLong: true })
+  await Promise.all([ended, pipeline(child.stdout, output, { end: false })])
+}
+
 /** @throws {CodedError} INVALID_PARAMETER if the input is not a whole tar archive */
 export async function readArchive(directory: string, input: Readable, signal: AbortSignal): Promise<ArchiveFacts> {
   const args = ['--extract', '--verbose', '--same-permissions', '--ignore-zeros', ...FLAGS, `--directory=${directory}`]

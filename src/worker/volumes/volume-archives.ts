@@ -16,7 +16,9 @@ import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { isEmpty, syncDisk, withDiskReserve } from './directories.ts'
 import { editedFolder, editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
+import { writeExport } from './export-archive.ts'
 import { refuseWrongArchive, sharesNoName, stripFolders } from './extra-folder.ts'
+import { SINGLE_FILE } from './host-folders.ts'
 import type { VolumeCatalog } from './volume-catalog.ts'
 import type { VolumeContainers } from './volume-containers.ts'
 import type { VolumeDisk } from './volume-disk.ts'
@@ -84,6 +86,36 @@ export class VolumeArchives {
         .localCopiesIn(scratch, false)
         .during({ volumes: [source], maxPauseMs }, signal, (moment) =>
           writeArchive(moment.directories[0]!, output, signal),
+        ),
+    )
+  }
+
+  /**
+   * Writes volumes and folders as they are at one moment, for `swarmctl export`.
+   * @param maxPauseMs 0: fails if a container writes to one of them
+   */
+  async export(
+    sources: readonly (RequiredVolume & Pick<CopySettings, 'hook'>)[],
+    maxPauseMs: number,
+    output: Writable,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { containers, freezer, disk, clock, random } = this.#options
+    const write = (paths: readonly string[]): Promise<void> => {
+      const all = sources.map(({ name }, at) => ({ name, path: paths[at]! }))
+      return writeExport(all, clock.wallMs(), output, signal)
+    }
+    const written = await Promise.all(sources.map(({ name }) => containers.isWritten(name)))
+    const volumes = sources.map(({ hook: _, ...source }) => ({ ...source, id: random.id() }))
+    if (maxPauseMs === 0 || !written.includes(true))
+      return void (await freezer.freezeLocally(volumes, 0, write, signal))
+    for (const { name, hook } of sources) if (hook) await freezer.hook({ kind: 'hook', name, command: hook }, signal)
+    const areFiles = await Promise.all(sources.map(async (one) => (await stat(await this.directoryOf(one))).isFile()))
+    await disk.withScratch((scratch, { hasReflinks }) =>
+      freezer
+        .localCopiesIn(scratch, hasReflinks)
+        .during({ volumes, maxPauseMs }, signal, ({ directories }) =>
+          write(directories.map((directory, at) => (areFiles[at] ? join(directory, SINGLE_FILE) : directory))),
         ),
     )
   }
