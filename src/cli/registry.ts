@@ -174,6 +174,12 @@ export const topCommands: readonly TopEntry[] = [
     load: async () => (await import('./commands/exec.ts')).execCommand,
   },
   {
+    name: 'export',
+    summary: 'Write a project and its data into a folder that Docker Compose runs',
+    topic: 'Data',
+    load: async () => (await import('./commands/export/command.ts')).exportCommand,
+  },
+  {
     name: 'info',
     summary: 'Display system-wide information',
     topic: 'Machine',

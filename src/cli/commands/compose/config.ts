@@ -40,7 +40,7 @@ function lines(texts: readonly string[]): string {
   return texts.map((line) => `${line}\n`).join('')
 }
 
-function fileText(name: string, tree: YamlMap, format: 'yaml' | 'json', hasVariables: boolean): string {
+export function fileText(name: string, tree: YamlMap, format: 'yaml' | 'json', hasVariables: boolean): string {
   const whole: YamlMap = new Map([['name', name], ...[...tree].filter(([key]) => key !== 'version' && key !== 'name')])
   const written = format === 'json' ? `${JSON.stringify(plain(whole), undefined, 2)}\n` : writeYaml(whole)
   // The result is a Compose file again, in which a dollar sign is doubled.

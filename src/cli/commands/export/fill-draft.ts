@@ -1,0 +1,124 @@
+// Carries out the plan of an export: fetches data and images, copies the project, and puts all in its place.
+
+import { createWriteStream, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import type { ExportRequest } from '../../../api/projects/export-json.ts'
+import { Scope } from '../../../lib/async/scope.ts'
+import { groupBy } from '../../../lib/collections/group-by.ts'
+import { errorMessage } from '../../../lib/errors.ts'
+import { isInFolder } from '../../../lib/files/local-path.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { applyChanges } from './apply-changes.ts'
+import { hostnameOf } from './cluster-state.ts'
+import { composeFiles } from './compose-files.ts'
+import { pathIn } from './draft.ts'
+import { freeName, storedOf } from './layout.ts'
+import type { Stored } from './mount-origins.ts'
+import { type ExportPlan, valuePlace } from './override.ts'
+import { exportPath } from './read-cluster.ts'
+import { withoutLinks } from './read-project.ts'
+import { copyPath, unpack } from './tar.ts'
+
+export interface Work {
+  readonly plan: ExportPlan
+  readonly client: ApiClient
+  readonly isSnapshot: boolean
+  readonly scratch: string
+  readonly output: string
+  readonly signal: AbortSignal
+}
+
+export interface Filled {
+  readonly folder: string
+  /** the places of saved images by their names; an image that no node has is missing */
+  readonly saved: ReadonlyMap<string, string>
+}
+
+/** The Compose files come late, so that a draft which a kill has left cannot be started. */
+export async function fillDraft(work: Work): Promise<Filled> {
+  const { plan, scratch, output, signal } = work
+  const { project, layout } = plan
+  const receivedAt = await receiveData(work)
+  const extra = join(scratch, 'extra')
+  mkdirSync(extra, 0o755)
+  const saved = await saveImages(work, extra)
+  const skipped = [...layout.skipped, scratch, output]
+  const folder = await copyPath(project.root, skipped, scratch, signal)
+  renameSync(extra, join(folder, layout.extra))
+  for (const data of layout.data) renameSync(pathIn(receivedAt(data), data.part), pathIn(folder, data.place))
+  for (const { path, place } of layout.copies)
+    renameSync(await copyPath(path, skipped, scratch, signal), pathIn(folder, place))
+  for (const changes of layout.changes) applyChanges(receivedAt(changes), changes, folder)
+  requireInside(plan, folder)
+  addFiles(plan, folder)
+  return { folder, saved }
+}
+
+/** All nodes are asked at once, so that their moments lie close together. @returns where each has arrived */
+async function receiveData({ plan, client, isSnapshot, scratch, signal }: Work): Promise<(one: Stored) => string> {
+  const byNode = groupBy(storedOf(plan.layout), ({ nodeId }) => nodeId)
+  const scope = new Scope(signal)
+  for (const [NodeID, stored] of byNode)
+    scope.spawn('receive', async (running) => {
+      const body: ExportRequest = { NodeID, Names: stored.map(({ name }) => name), IsSnapshot: isSnapshot }
+      try {
+        mkdirSync(join(scratch, NodeID))
+        const request = { body, signal: running, lasts: 'long' } as const
+        await unpack(
+          await client.stream('POST', exportPath(plan.project.stack), request),
+          join(scratch, NodeID),
+          running,
+        )
+      } catch (error) {
+        if (running.aborted) return
+        throw new Error(`cannot copy the data of ${hostnameOf(plan.cluster, NodeID)}: ${errorMessage(error)}`)
+      }
+    })
+  try {
+    await scope.wait()
+  } finally {
+    await scope.close()
+  }
+  signal.throwIfAborted()
+  return ({ nodeId, name }) => join(scratch, nodeId, String(byNode.get(nodeId)!.findIndex((one) => one.name === name)))
+}
+
+async function saveImages({ plan, client, signal }: Work, extra: string): Promise<Filled['saved']> {
+  const files = new Map<string, string>()
+  for (const choice of plan.images.values()) {
+    if (choice.kind !== 'saved') continue
+    const { image, nodeIds } = choice
+    for (const nodeId of nodeIds) {
+      if (files.has(image)) break
+      const request = { query: { name: image }, signal, lasts: 'long' } as const
+      const archive = await orUndefined(client.stream('GET', `/swarmd/nodes/${nodeId}/image`, request))
+      if (!archive) continue
+      const stem = `images/${image.replace(/[^\w.-]/g, '_').slice(-200)}`
+      const file = `${freeName(stem, (name) => [...files.values()].includes(`${name}.tar`))}.tar`
+      await pipeline(archive, createWriteStream(pathIn(extra, file), { flags: 'wx' }), { signal })
+      files.set(image, file)
+    }
+  }
+  return new Map([...files].map(([image, file]) => [image, `${plan.layout.extra}/${file}`]))
+}
+
+/** A link within the data could lead a mount back to the cluster's live data, or to nothing on another machine. */
+function requireInside({ layout }: ExportPlan, folder: string): void {
+  for (const { service, target, place } of layout.mounts)
+    if (place !== undefined && !isInFolder(withoutLinks(folder), withoutLinks(join(folder, place))))
+      throw new Error(`${target} of ${service} is a link that leaves its data folder: mount the link's target instead`)
+}
+
+function addFiles(plan: ExportPlan, folder: string): void {
+  const { root, exists, model } = plan.project
+  for (const { place, text, mode, isAppended } of composeFiles(plan)) {
+    const own = isAppended && exists(join(root, place)) ? readFileSync(join(root, place), 'utf8') : ''
+    // The copy may be a link to the original.
+    if (isAppended) rmSync(pathIn(folder, place), { force: true })
+    writeFileSync(pathIn(folder, place), own + text, { flag: 'wx', mode })
+  }
+  // The user has to write the values of external ones there.
+  for (const section of ['secrets', 'configs'] as const)
+    for (const [key, object] of model[section]) pathIn(folder, valuePlace(section, key, object, plan) ?? '')
+}

@@ -1,0 +1,62 @@
+// Says why the project's data cannot be exported now. Pure.
+
+import { overlaps } from '../../../api/mounts/bind-sources.ts'
+import { dataMounts } from '../../../api/mounts/data-mounts.ts'
+import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
+import { keptMounts } from '../../../api/mounts/written-files.ts'
+import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { printable } from '../../../lib/text/escape-units.ts'
+import { PROGRAM } from '../../line/program.ts'
+import { isUnconfirmed } from '../compose/is-unconfirmed.ts'
+import { type ClusterState, hostnameOf, isReady } from './cluster-state.ts'
+import { isSame } from './layout.ts'
+import type { Stored } from './mount-origins.ts'
+
+const UNREADABLE = ['missing', 'unreachable', 'moving', 'restoring']
+
+/** undefined if all data can be read. */
+export function unreadableData(stored: readonly Stored[], cluster: ClusterState): string | undefined {
+  const lines = stored.flatMap((one) => {
+    const what = `${printable(one.name)} on ${hostnameOf(cluster, one.nodeId)}`
+    if (!isReady(cluster, one.nodeId)) return `${what}: its node is down`
+    const record = cluster.volumes.find(({ NodeID: nodeId, Name: name }) => isSame(one, { nodeId, name }))
+    return record && UNREADABLE.includes(record.State) ? `${what}: it is ${record.State}` : []
+  })
+  if (lines.length === 0) return undefined
+  return `the export would lack data:\n  ${lines.join('\n  ')}\n\`${PROGRAM} status\` says how to get it back.`
+}
+
+/** undefined if no task writes to the data, or is about to. */
+export function runningWriters(stored: readonly Stored[], cluster: ClusterState): string | undefined {
+  const running = cluster.tasks.filter((task) => isUnconfirmed(task, cluster.nodes))
+  const names = cluster.services
+    .filter((service) =>
+      running.some((task) => task.ServiceID === service.ID && writes(task, service, stored, cluster)),
+    )
+    .map(({ Spec }) => Spec.Name ?? '')
+    .sort()
+  if (names.length === 0) return undefined
+  return `${names.join(', ')} can still write to the project's data: run \`${PROGRAM} compose stop\` first, or add --snapshot`
+}
+
+function writes(
+  task: TaskJson,
+  { ID, Spec }: ServiceJson,
+  stored: readonly Stored[],
+  { stack }: ClusterState,
+): boolean {
+  const { Name: serviceName = '', Labels: serviceLabels = {} } = Spec
+  const spec = task.Spec ?? {}
+  // Its first change of a mounted file would create a volume that this export does not know.
+  if (serviceLabels[STACK_LABEL] === stack && keptMounts(spec.ContainerSpec, serviceLabels).length > 0) return true
+  const isStored = (name: string): boolean =>
+    stored.some(
+      (one) =>
+        one.nodeId === task.NodeID &&
+        (name.startsWith('/') ? name !== '/' && overlaps(pathOfFolder(name), one.name) : name === one.name),
+    )
+  return dataMounts({ spec, serviceId: ID, serviceName, serviceLabels, slot: task.Slot ?? 0 }).some(
+    (mount) => mount.writes && isStored(mount.name),
+  )
+}
