@@ -92,8 +92,8 @@ t.test('data keeps its place in the project, and comes from the node that the fi
 })
 
 t.test('a folder is read where it has moved to, once, and only unwritten paths stay', async (t) => {
-  const mounts = [bindAt('/srv/m', '/m'), bindAt('/srv/m/in', '/in', true), bindAt('/srv/certs', '/c', true)]
-  const text = app('volumes: [/srv/m:/m, "/srv/m/in:/in:ro", "/srv/certs:/c:ro"]')
+  const mounts = [bindAt('/srv/m', '/m'), bindAt('/srv/m/in', '/in'), bindAt('/srv/certs', '/c', true)]
+  const text = app('volumes: [/srv/m:/m, /srv/m/in:/in, "/srv/certs:/c:ro"]')
   const plan = planOf(t, text, { ...deployed(mounts), volumes: [record('n2', '/srv/m', ['shop_app.1'])] })
   t.same(dataOf(plan), ['n2//srv/m exported/paths/srv.m'])
   t.same(placesOf(plan), ['/m exported/paths/srv.m', '/in exported/paths/srv.m/in', '/c undefined'])
@@ -111,6 +111,7 @@ t.test('a service that is not deployed has its data too', async (t) => {
   const volumes = ['shop_dir-data', 'shop_rows', 'shop_anon-app.x.1'].map((name) => record('n2', name))
   const plan = planOf(t, `${app('profiles: [p], volumes: [./data:/d, rows:/r, /x]')}volumes: {rows: }`, { volumes })
   t.same(placesOf(plan), ['/d data', '/r exported/volumes/shop_rows', '/x exported/volumes/shop_anon-app.x.1'])
+  t.equal(dataOf(plan)[0], 'n2/shop_dir-data data')
   t.notMatch(textOf(plan, 'compose.export.yaml'), 'profiles')
 })
 

@@ -160,6 +160,8 @@ secrets: {token: {environment: TOKEN}}
     'for f in /state /data/a /inner/b /app.db /media/c /anon/d /etc/nginx/e; do echo new >$f; done; rm /etc/nginx/doomed /inner/old'
   await site.type(`swarmctl compose -p tangle exec -T app sh -c '${writes}'`)
   await site.type(`swarmctl compose -p tangle exec -T --index 1 many sh -c 'echo one >/own/f; echo all >/named/g'`)
+  const counts = 'while :; do echo >>/data/count; echo >>/anon/count; usleep 2000; done'
+  await site.type(`swarmctl compose -p tangle exec -T app sh -c '(${counts}) >/dev/null 2>&1 &'`)
   const said = await site.type(`swarmctl export ${flags} --snapshot --output out`)
   t.comment(said)
   for (const text of [
@@ -184,6 +186,10 @@ secrets: {token: {environment: TOKEN}}
     await there.type(`docker compose exec -T many sh -c 'cat /own/f /named/g /conf/*' | xargs`),
     'one all doomed kept',
   )
+  const [first = 0, second = 0] = (await there.type('stat -c %s data/count exported/volumes/*app.anon.1/count'))
+    .split('\n')
+    .map(Number)
+  t.ok(second > 0 && [0, 1].includes(first - second), `two volumes of a node are of one moment: ${first}, ${second}`)
   t.notMatch(await there.type('docker inspect -f "{{.Mounts}}" $(docker compose ps -q)'), `${srv}/tangle`)
   await there.type('docker compose down -t 0')
   await site.type('swarmctl down -p tangle')
