@@ -166,9 +166,8 @@ soakTest('the data of four kinds of mounts moves in, and outlives an update', op
 
   await user.type(`swarmctl compose ${append('new')}`)
   user.write({ 'compose.yaml': composeFile(2), 'site/page': 'second\n' })
-  t.match(await user.type('swarmctl compose up -d'), /lacks changes in .\/site: page\..*--send .\/site/s)
+  t.notMatch(await user.type('swarmctl compose up -d'), '--send', 'the edited folder is the data')
   t.equal(await user.type(`swarmctl compose ${READ}`), 'old new old new old new old new')
-  await user.type('swarmctl compose up -d --send ./site')
   t.equal(await user.type(`swarmctl compose exec -T db sh -c 'echo $VERSION $(cat /site/*)'`), '2 second old new')
 })
 
