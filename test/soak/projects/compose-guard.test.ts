@@ -156,6 +156,21 @@ t.test("the guard takes the name over from the cluster's network", options(), as
   t.equal(await user.type('docker network ls -qf label=io.swarmctl.guard=late'), '')
 })
 
+t.test('the commands of down bring back the last write to a mounted file, with its owner', options(), async (t) => {
+  const write = 'n=$$((n+1)); echo $$n >>/users; echo $$n >>/data/acknowledged'
+  const command = `[sh, -c, 'trap exit TERM; while :; do ${write}; sleep 0.1; done']`
+  const app = `${BOX}, user: "1000", restart: always, command: ${command}, volumes: [./users:/users, ./data:/data]`
+  const user = installation(t, 'owned', `services: {app: {${app}}}`)
+  await user.type('mkdir data; echo 0 >users; chown 1000 users data; docker compose up -d; docker compose stop')
+  await user.type('swarmctl up')
+  await waitFor('a kept write', () => user.type('swarmctl volume ls | grep owned_app.written'), WAIT_MS)
+  const advice = await user.type('swarmctl down')
+  const copy = (step: string): string => step.replace(':PATH', ':/users').replace('./PATH', 'users')
+  const steps = advice.replace(/# for each changed file: (.*)/, (_, step: string) => copy(step))
+  t.match(await user.type(stepsIn(steps)), LIFTED)
+  t.equal(await user.type('tail -3 users; stat -c %u users'), await user.type('tail -3 data/acknowledged; echo 1000'))
+})
+
 t.test('a node that is away keeps its guard, and one that has left lifts it by itself', options(), async (t) => {
   const user = installation(t, 'away', `services: {db: {${BOX}}}`)
   await user.type('docker compose up -d; docker compose stop; swarmctl up --node n1')
@@ -187,19 +202,4 @@ t.test('a project that 0.9.0 has moved gets the guard after the upgrade', option
   t.match(await user.type('swarmctl down'), /\.\/data is outdated.*\{\.\/data: folder\}/s)
   t.match(await user.attempt('docker compose start'), BLOCKED)
   await user.type('swarmctl compose down --lift-guard; docker compose start')
-})
-
-t.test('the commands of down bring back the last write to a mounted file, with its owner', options(), async (t) => {
-  const write = 'n=$$((n+1)); echo $$n >>/users; echo $$n >>/data/acknowledged'
-  const command = `[sh, -c, 'trap exit TERM; while :; do ${write}; sleep 0.1; done']`
-  const app = `${BOX}, user: "1000", restart: always, command: ${command}, volumes: [./users:/users, ./data:/data]`
-  const user = installation(t, 'owned', `services: {app: {${app}}}`)
-  await user.type('mkdir data; echo 0 >users; chown 1000 users data; docker compose up -d; docker compose stop')
-  await user.type('swarmctl up')
-  await waitFor('a kept write', () => user.type('swarmctl volume ls | grep owned_app.written'), WAIT_MS)
-  const advice = await user.type('swarmctl down')
-  const copy = (step: string): string => step.replace(':PATH', ':/users').replace('./PATH', 'users')
-  const steps = advice.replace(/# for each changed file: (.*)/, (_, step: string) => copy(step))
-  t.match(await user.type(stepsIn(steps)), LIFTED)
-  t.equal(await user.type('tail -3 users; stat -c %u users'), await user.type('tail -3 data/acknowledged; echo 1000'))
 })
