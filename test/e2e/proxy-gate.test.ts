@@ -292,6 +292,22 @@ t.test('a handshake may take longer than a plain connection', async (t) => {
   t.has(await Promise.all([ask('http://slow.test'), ask('http://direct.test')]), [{ status: 200 }, { status: 200 }])
 })
 
+t.test('an upload without a length gets 413 past `max-body`, also if the task speaks HTTPS', async (t) => {
+  for (const ca of ['leaves', 'root']) {
+    const { server } = await secureTask(t, tasks.newAddress(`limited-${ca}`), NAS)
+    server.removeAllListeners('request').on('request', (asked) => asked.resume())
+    const labels = secure('limited.test', { ...LEAVES, 'tls-ca': ca, 'max-body': '1m' })
+    await serve({ [`limited-${ca}`]: labels }, { objects })
+    const upload = request({ host: '127.0.0.1', method: 'PUT', headers: { host: 'limited.test' }, agent: false })
+    upload.on('error', () => {}).write('first')
+    await once(server, 'request')
+    upload.write(Buffer.alloc(3_000_000))
+    const [answer] = (await once(upload, 'response')) as [IncomingMessage]
+    upload.destroy()
+    t.equal(answer.statusCode, 413, ca)
+  }
+})
+
 // This one ends the proxy.
 t.test('after the stop signal, open connections still have the gate and the relay', async (t) => {
   const waiting: ServerResponse[] = []
@@ -318,20 +334,4 @@ t.test('after the stop signal, open connections still have the gate and the rela
   t.has(await early, { status: 200 })
   t.equal(await late, 200)
   t.equal(await exited, 0)
-})
-
-t.test('an upload without a length gets 413 past `max-body`, also if the task speaks HTTPS', async (t) => {
-  for (const ca of ['leaves', 'root']) {
-    const { server } = await secureTask(t, tasks.newAddress(`limited-${ca}`), NAS)
-    server.removeAllListeners('request').on('request', (asked) => asked.resume())
-    const labels = secure('limited.test', { ...LEAVES, 'tls-ca': ca, 'max-body': '1m' })
-    await serve({ [`limited-${ca}`]: labels }, { objects })
-    const upload = request({ host: '127.0.0.1', method: 'PUT', headers: { host: 'limited.test' }, agent: false })
-    upload.on('error', () => {}).write('first')
-    await once(server, 'request')
-    upload.write(Buffer.alloc(3_000_000))
-    const [answer] = (await once(upload, 'response')) as [IncomingMessage]
-    upload.destroy()
-    t.equal(answer.statusCode, 413, ca)
-  }
 })
