@@ -113,6 +113,7 @@ const OPERANDS: Readonly<Record<string, string>> = {
   'context export': 'x -',
   down: '-p x',
   exec: 'x true',
+  export: `-f ${stackFile} -p x -o ${join(folder, 'exported')}`,
   'network prune': '-f',
   'node update': '--availability drain x',
   'notify create': '--type slack x',

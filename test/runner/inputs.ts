@@ -11,7 +11,7 @@ const PACKAGING = ['packaging', 'scripts', 'Makefile', 'package.json']
 /** A run with one of them is another run than the gate's. */
 export const VARIABLES = [
   ...['SEED', 'ROUNDS', 'ALL', 'ONLY', 'COMMANDS', 'PAIRS', 'TASKS', 'SAVES', 'FLOOD_SECONDS', 'IDLE', 'RUNS'],
-  ...['RECORD', 'RECORD_DOCKER_CLI', 'LIVE_RESTORE', 'DIRECTORY', 'FROM', 'CUTS'],
+  ...['RECORD', 'RECORD_DOCKER_CLI', 'LIVE_RESTORE', 'DIRECTORY', 'FROM', 'CUTS', 'FILES', 'MIB'],
   ...['ENGINE', 'ENGINES', 'LAB_ENGINE', 'HAPROXY', 'CADDY', 'COMPOSE', 'BUILDX', 'SWARMD', 'SWARMCTL_NODE'],
 ]
 
