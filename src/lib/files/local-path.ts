@@ -27,6 +27,11 @@ export function isInFolder(folder: string, path: string): boolean {
   return pathBelow(folder, path) !== undefined
 }
 
+/** Whether the paths are the same, or one lies in the other. */
+export function areNested(one: string, other: string): boolean {
+  return isInFolder(one, other) || isInFolder(other, one)
+}
+
 /** A file's mode in a container. Windows knows no right to execute, so everything gets it, as with `docker build`. */
 export function containerMode(mode: number): number {
   return IS_WINDOWS ? (mode & 0o755) | 0o111 : mode

@@ -3,7 +3,7 @@
 
 import { basename, dirname, join, posix } from 'node:path'
 import { folderVolume } from '../../../api/volumes/project-names.ts'
-import { isInFolder, pathBelow } from '../../../lib/files/local-path.ts'
+import { areNested, isInFolder, pathBelow } from '../../../lib/files/local-path.ts'
 import { isFileVolume, localPath, type ProjectMount, type Stored } from './mount-origins.ts'
 import type { ReadProject } from './read-project.ts'
 
@@ -132,7 +132,7 @@ function placedData(
     const part = isFileVolume(project.stack, name) ? subpath : ''
     const path = uses.find((one) => isSame(one, stored) && one.subpath === part && one.path)?.path
     const overlaps = ({ path: other }: PlacedData): boolean =>
-      path !== undefined && other !== undefined && (isInFolder(path, other) || isInFolder(other, path))
+      path !== undefined && other !== undefined && areNested(path, other)
     const keepsPlace = path && project.isPlain(dirname(path)) && !hasInputs(path, project) && !data.some(overlaps)
     const place = keepsPlace
       ? pathBelow(project.root, path)!
@@ -166,7 +166,7 @@ function placeInData(
 function isAlone(mount: ProjectMount, path: string, mounts: readonly ProjectMount[], project: ReadProject): boolean {
   const overlaps = (other: ProjectMount): boolean => {
     const its = localPath(other.own, project)
-    return other !== mount && its !== undefined && (isInFolder(path, its) || isInFolder(its, path))
+    return other !== mount && its !== undefined && areNested(path, its)
   }
   return !mounts.some(overlaps) && !hasInputs(path, project)
 }

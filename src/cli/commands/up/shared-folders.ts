@@ -9,7 +9,7 @@ import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { folderVolume } from '../../../api/volumes/project-names.ts'
 import { realPath } from '../../../lib/files/byte-names.ts'
-import { isInFolder, pathBelow } from '../../../lib/files/local-path.ts'
+import { areNested, pathBelow } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { DataChange } from './data-switches.ts'
@@ -95,10 +95,7 @@ function guessedFolder({ name, path }: MountedPath, { Name, Labels }: VolumeJson
 
 function leftBehindText(stack: string, { name, path, volume }: MountedPath, spec: ServiceSpec): string | undefined {
   const own = resolvedPath(path)
-  const bound = commonBindSources(spec).find(
-    (one) =>
-      !isSystemPath(one.path) && (isInFolder(resolvedPath(one.path), own) || isInFolder(own, resolvedPath(one.path))),
-  )
+  const bound = commonBindSources(spec).find((one) => !isSystemPath(one.path) && areNested(resolvedPath(one.path), own))
   if (!bound) return undefined
   const Name = scopedName(stack, volume?.name ?? '')
   return printable(

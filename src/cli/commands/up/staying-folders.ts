@@ -6,7 +6,7 @@ import type { ComposeFolder } from '../../../api/rbac/moved-in.ts'
 import type { NodePathJson, VolumeJson, VolumeSourceRequest } from '../../../api/volumes/json.ts'
 import { isClaimOf } from '../../../api/volumes/record.ts'
 import { folderIdOf } from '../../../lib/files/folder-id.ts'
-import { isInFolder } from '../../../lib/files/local-path.ts'
+import { areNested, isInFolder } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { scopedName } from '../../compose/names.ts'
@@ -89,9 +89,7 @@ function hasFieldsOf(stored: ComposeFolder, entry: ComposeFolder): boolean {
 
 /** A path inside or around another folder is where that one is now. */
 function homeOf({ change }: DataSite, { path, folder }: StayingPath): string {
-  const overlapping = stayingPaths(change.paths).filter(
-    (one) => isInFolder(one.path, path) || isInFolder(path, one.path),
-  )
+  const overlapping = stayingPaths(change.paths).filter((one) => areNested(one.path, path))
   const [record] = overlapping.flatMap((one) => folderRecord(change.stack, one.folder.Path, change.volumes) ?? [])
   return record?.NodeID ?? folder.NodeID
 }
