@@ -50,6 +50,8 @@ export const LEVELS = {
   automaticEncryption: 18,
   /** A leader of 0.9.0 would change the proxy back to Caddy, and a node of 0.9.0 cannot run HAProxy. */
   haproxy: 18,
+  /** A leader or node of 0.9.0 would let a copy of a stack act in its source's name, and would not read several nodes at one moment. */
+  stackCopies: 18,
 } as const
 export type Feature = keyof typeof LEVELS
 

@@ -1,5 +1,6 @@
 // What the store keeps for RBAC: users, and the resources outside a stack that its deployers may use (exceptions).
 
+import type { StackCopy } from '../stacks/stack-copy.ts'
 import type { MovedIn } from './moved-in.ts'
 import type { Rights } from './rights.ts'
 
@@ -39,8 +40,19 @@ export interface Exceptions {
   readonly volumes: readonly string[]
 }
 
+export const NO_EXCEPTIONS: Exceptions = {
+  networks: [],
+  hosts: [],
+  ports: [],
+  folders: [],
+  secrets: [],
+  configs: [],
+  volumes: [],
+}
+
 export interface StackRecord {
   readonly name: string
   readonly exceptions: Exceptions
   readonly movedIn?: MovedIn
+  readonly copy?: StackCopy | undefined
 }

@@ -2,10 +2,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Volume } from '../../api/objects.ts'
+import { NO_EXCEPTIONS } from '../../api/rbac/records.ts'
 import { type Rights, sees } from '../../api/rbac/rights.ts'
 import { isClaimOf } from '../../api/volumes/record.ts'
 import type { StoreView } from '../store/types.ts'
-import { NO_EXCEPTIONS } from './exceptions.ts'
 import { writerViolation } from './rules/mount-rules.ts'
 import { OUTSIDE_STACKS, stackIn, whyNotOwned } from './rules/stack-names.ts'
 import { forbidden, scopeOf } from './rules/violation.ts'

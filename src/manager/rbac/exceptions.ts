@@ -3,19 +3,10 @@
 import { LIMITS } from '../../api/limits.ts'
 import { isWithin } from '../../api/mounts/bind-sources.ts'
 import { type ComposeFolder, rootOf } from '../../api/rbac/moved-in.ts'
-import type { Exceptions } from '../../api/rbac/records.ts'
+import { type Exceptions, NO_EXCEPTIONS } from '../../api/rbac/records.ts'
 import { hostOf, orElse } from '../../api/routes/route-values.ts'
 import { CodedError } from '../../lib/errors.ts'
 
-export const NO_EXCEPTIONS: Exceptions = {
-  networks: [],
-  hosts: [],
-  ports: [],
-  folders: [],
-  secrets: [],
-  configs: [],
-  volumes: [],
-}
 export const READ_ONLY_SUFFIX = ':ro'
 
 /** Read access to one of these folders, or to a parent folder, gives control of the node or the data of other stacks. */

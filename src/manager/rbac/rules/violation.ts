@@ -1,13 +1,13 @@
 // The rules that confine a deployer to a stack, and the error that names a violated rule. docs/reference/roles.md lists them.
 
 import type { Exceptions } from '../../../api/rbac/records.ts'
+import { NO_EXCEPTIONS } from '../../../api/rbac/records.ts'
 import type { Annotations } from '../../../api/spec.ts'
 import { isRecord } from '../../../api/specs/spec-equality.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { StoreView } from '../../store/types.ts'
-import { NO_EXCEPTIONS } from '../exceptions.ts'
 
 /**
  * For each rule: what a deployer may still do with a service that an admin has configured against the rule. With `locks`, the service's
