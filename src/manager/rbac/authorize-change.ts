@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { namedVolumes } from '../../api/kinds/groups.ts'
 import { isAttachment } from '../../api/object-facts.ts'
-import type { Config, Network, Release, Revision, Secret, Service, StoreObject } from '../../api/objects.ts'
+import type { Config, Network, Release, Revision, Secret, Service, Stack, StoreObject } from '../../api/objects.ts'
 import { renamed } from '../../api/projects/stored-names.ts'
 import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
@@ -15,6 +15,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
+import { authorizeCopy, changesOnlyCopy } from './authorize-copy.ts'
 import { authorizeRestore, changesOnlyRestore } from './authorize-restore.ts'
 import { requireAction } from './require-action.ts'
 import { lostHostViolation } from './rules/external-rules.ts'
@@ -30,7 +31,7 @@ export interface Asker {
   readonly rights: Rights
 }
 
-/** The kinds of objects that a stack consists of. Apart from releases, revisions and restores, only admins may change other kinds. */
+/** The kinds of objects that a stack consists of. Apart from releases, revisions, restores and copies, only admins may change other kinds. */
 type StackObject = Service | Network | Secret | Config
 
 /** The parts of an object that the rules read. */
@@ -58,6 +59,8 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
         return change.object.stack
       }
       if (isGivingWay(view, change.object)) return undefined
+      if (change.object.kind === 'stack')
+        return authorizeRecord(view, asker, change.object, view.get('stack', change.object.id))
       const volume = change.object.kind === 'volume' ? change.object : undefined
       if (volume && changesOnlyRestore(volume, view.get('volume', volume.id))) {
         requireAction(asker.caller, asker.rights, 'deploy')
@@ -75,6 +78,7 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
         authorizeHistory(view, asker, change.kind, stored)
         return stored.stack
       }
+      if (stored.kind === 'stack') return authorizeRecord(view, asker, undefined, stored)
       const object = ofStackKind(stored)
       authorizeRemoval(view, asker, object)
       return stackIn(object.spec)
@@ -82,6 +86,15 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
     case 'task-status':
       throw forAdmins('task')
   }
+}
+
+/** Either record is undefined if the change creates or removes it. @returns the stack's name */
+function authorizeRecord(view: StoreView, asker: Asker, next: Stack | undefined, stored: Stack | undefined): string {
+  const name = (next ?? stored)?.name ?? ''
+  if (!changesOnlyCopy(next, stored)) throw forAdmins('stack')
+  requireAction(asker.caller, asker.rights, 'deploy')
+  authorizeCopy(view, asker.rights, name, next?.copy)
+  return name
 }
 
 /**
