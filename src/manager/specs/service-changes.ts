@@ -28,6 +28,7 @@ import { isUnderWay } from '../tasks/update-run.ts'
 import { withWrittenSlots } from '../tasks/written-slots.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
+import { checkMountsIfCopy } from './copy-mounts.ts'
 import { checkExternal } from './external-checks.ts'
 import { checkJoiner } from './joiner-checks.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
@@ -85,6 +86,7 @@ export function creationOf(view: StoreView, service: Service): Transaction {
   const checks = referenceChecks(view, spec)
   checkPorts(view, spec)
   checkIngress(view, spec)
+  checkMountsIfCopy(view, spec)
   if (view.byName('service', spec.Name ?? ''))
     throw managerRefusal(
       'ALREADY_EXISTS',
@@ -101,6 +103,7 @@ export function creationOf(view: StoreView, service: Service): Transaction {
 export function replacementOf(view: StoreView, current: Service, next: Service): Transaction {
   checkPorts(view, next.spec, current.id)
   checkIngress(view, next.spec)
+  checkMountsIfCopy(view, next.spec)
   // An admin may have given the service a secret or config that the caller cannot see. The caller may keep it, so a part of the spec that
   // is unchanged is checked against the whole store.
   const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>

@@ -30,10 +30,12 @@ import { routedObjects } from '../../http/route-objects.ts'
 import { shownActions } from '../../rbac/authorize-plan.ts'
 import { checkInWhole, readingView, wholeView } from '../../rbac/scoped-view.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
+import { checkCopyMounts } from '../../specs/copy-mounts.ts'
 import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import type { StoreView } from '../../store/types.ts'
 import { isSoleServer } from '../../tasks/sole-server.ts'
+import { copyOf } from '../../tasks/stack-copies.ts'
 import { failoverLine } from '../services/failover-line.ts'
 import { freshStartWarnings } from '../services/fresh-start-warnings.ts'
 import { roleLine } from '../services/role-line.ts'
@@ -107,6 +109,14 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     // An import (ANY_STACK) skips this check, because it changes the cluster, for example the ingress network, before its steps run.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
     checkClaims(all, stack, wanted)
+    const copy = copyOf(all, stack)
+    if (copy)
+      checkCopyMounts(
+        all,
+        stack,
+        copy,
+        wanted.Services.map(({ Spec }) => Spec),
+      )
   })
   const Warnings = [
     ...labelMistakes(wanted),
