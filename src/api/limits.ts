@@ -110,6 +110,8 @@ export const LIMITS = {
   listedWrittenFiles: 20_000,
   /** Volumes that one deployment fills from data folders. */
   filledVolumes: 200,
+  /** Volumes and folders that `--data-from` copies. All are read in one pause. */
+  copiedVolumes: 32,
   /** Files of a data folder that `up` compares with its volume, and sends one by one. */
   editedFiles: 10_000,
   /** Ports that ranges in the files of a stack, or on one command line, expand to. More would not fit into a request. */

@@ -16,6 +16,9 @@ export const FLOW_EVERY_MS = 2_000
 /** The code of the error if a link fails after it was made. */
 export const LINK_BROKEN = 'LINK_BROKEN'
 
+/** Two commands on one node name a link with this prefix. It needs no command `link`. */
+export const LOCAL_LINK_PREFIX = 'local-'
+
 export interface LinkCommand {
   readonly kind: 'link'
   /** Identifies the link. The node accepts one connection that presents this ticket and the certificate of `peerId`. */

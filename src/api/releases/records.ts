@@ -119,6 +119,8 @@ export interface ReleaseRecord {
   readonly rollsBackOnFailure: boolean
   /** No client waits for the result. */
   readonly isDetached: boolean
+  /** While the release waits for the data of a copy: `CopyFill.ID`. */
+  readonly awaitsFill?: string | undefined
   /** the release's time limit; with 0, it times out only if its services make no progress */
   readonly timeoutMs: number
   /** replaces the grace period of the tasks that the release replaces or scales down */

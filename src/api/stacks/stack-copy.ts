@@ -18,6 +18,8 @@ export interface StackCopy {
 export interface CopyFill {
   /** the id of the restore in the volumes' records */
   readonly ID: string
+  /** the store's index at the request */
+  readonly BaseIndex: number
   /** No release of the stack starts a service while it is `running`, or if it has `failed` and the copy has no whole data. */
   readonly State: 'running' | 'done' | 'failed'
   /** why it has failed */

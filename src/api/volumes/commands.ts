@@ -39,6 +39,8 @@ export type VolumeCommand =
       /** the disk space that the node must have, by the name of the folder or volume that needs it */
       readonly neededBytes?: Readonly<Record<string, number>>
     }
+  /** Returns a MeasuredData for each of these volumes or folders, and changes nothing. Fails with VOLUME_MISSING. */
+  | { readonly kind: 'measure'; readonly volumes: readonly RequiredVolume[] }
   /** Runs a shell command in one container that writes to the volume. */
   | { readonly kind: 'hook'; readonly name: string; readonly command: string }
   /**
@@ -52,6 +54,13 @@ export type VolumeCommand =
       readonly maxPauseMs: number
       readonly holders?: readonly string[]
       readonly history?: string
+      /** Set if the files become no copy of these volumes, so that the lineages stay as they are. */
+      readonly keepsLineages?: boolean
+      /**
+       * Set if other nodes freeze volumes at the same moment. The node sends `locked` when nothing else can delay its pause, and waits for
+       * the leader's note `pause`. The pause lasts at least until the volumes' `send` commands arrive.
+       */
+      readonly isJoint?: boolean
     }
   /**
    * Sends the note `changes`, and then the volume's files. `sinceMs` is the value from the receiver's note `ready`. With `isMove`, the
@@ -62,6 +71,8 @@ export type VolumeCommand =
       readonly volume: SourceVolume
       readonly sinceMs: number
       readonly isMove?: boolean
+      /** For a single file: its name in the receiver's volume. */
+      readonly fileName?: string
       readonly link?: string
     }
   /**
@@ -123,6 +134,8 @@ export type Command<K extends VolumeCommand['kind']> = Extract<VolumeCommand, { 
 
 export type VolumeNote =
   | { readonly kind: 'alive' }
+  | { readonly kind: 'locked' }
+  | { readonly kind: 'pause' }
   | { readonly kind: 'held' }
   | { readonly kind: 'release' }
   /**
@@ -147,6 +160,12 @@ export interface Changes {
   readonly untilMs: number
   /** the lineage that the copy gets; only set while the volume is frozen */
   readonly lineage?: Lineage | undefined
+}
+
+export interface MeasuredData {
+  readonly isFile: boolean
+  /** -1 if measuring takes too long */
+  readonly diskBytes: number
 }
 
 export interface Progress {

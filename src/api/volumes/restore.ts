@@ -9,7 +9,14 @@ export type Spared = 'mounts' | 'system'
 export interface VolumeRestore {
   /** Volumes with the same id switch to their snapshots together, or not at all. */
   readonly id: string
+  /** empty with `from` */
   readonly snapshotId: string
+  /** Set if the restore fills a copy of a stack (api/stacks/stack-copy.ts): that copy's name. Any failure of the download ends it. */
+  readonly forCopy?: string | undefined
+  /** With `forCopy`: the source's own data, which takes the place of a snapshot. */
+  readonly from?: RestoreSource | undefined
+  /** With `from`, once it is downloaded: the generation of the download. */
+  readonly generation?: number | undefined
   /** when the snapshot was taken, and when the restore was requested (RFC 3339) */
   readonly takenAt: string
   readonly requestedAt: string
@@ -43,6 +50,16 @@ export interface VolumeRestore {
   readonly spares?: Spared | undefined
   /** with `spares`: whether the target had files at the folder's path */
   readonly hasFiles?: boolean | undefined
+}
+
+export interface RestoreSource {
+  readonly nodeId: string
+  /** a volume's name, or a folder's path */
+  readonly name: string
+  /** empty for a folder */
+  readonly stamp: string
+  /** Set if the source is a single file, and the target a volume: the file's name in it. */
+  readonly fileName?: string | undefined
 }
 
 /** The volume's last completed restore. */

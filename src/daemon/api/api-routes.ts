@@ -1,5 +1,6 @@
 // Every route that swarmd answers itself.
 
+import { dataFromRoutes } from './cluster/services/data-from-routes.ts'
 import { recoverRoutes } from './cluster/backups/recover-route.ts'
 import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { volumeRestoreRoutes } from './cluster/backups/restore-routes.ts'
@@ -91,6 +92,7 @@ export function apiRoutes(
     ...backupRoutes(server),
     ...repositoryRoutes(server),
     ...volumeRestoreRoutes(server),
+    ...dataFromRoutes(server),
     ...accessRoutes(server),
     ...userRoutes(server),
     ...channelRoutes(server),

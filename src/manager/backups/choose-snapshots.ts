@@ -68,9 +68,7 @@ export function chooseSnapshots(
   isKnown: (volume: Volume) => boolean,
 ): Choice {
   const { name, isBeside, isAlone } = wanted
-  const runs = [...groupBy(restorable(snapshots, wanted.idPrefix), ({ runId }) => runId).values()]
-    .map((run) => matchSnapshots(view, run))
-    .reverse()
+  const runs = runsOf(view, snapshots, wanted)
   const ofVolume = (match: Match): boolean => !wanted.isStack && isOfVolume(view, match, name)
   const ofStack = (match: Match): boolean => isOfStack(view, match, name)
   const [isVolume, isStack] = [ofVolume, ofStack].map((test) => runs.some((run) => run.some(test)))
@@ -154,6 +152,27 @@ export function chooseSnapshots(
       ...left.map((label) => `${label} has no snapshot in this run, and is not restored.`),
     ],
   }
+}
+
+/** The snapshots of a stack in the run that a restore would take. @throws {CodedError} NO_SUCH_OBJECT, AMBIGUOUS */
+export function runOfStack(
+  view: StoreView,
+  snapshots: readonly VolumeSnapshot[],
+  wanted: Wanted,
+): Pick<Choice, 'matches' | 'notes'> {
+  const runs = runsOf(view, snapshots, wanted).map((run) => run.filter((one) => isOfStack(view, one, wanted.name)))
+  if (runs.every((run) => run.length === 0))
+    throw new CodedError('NO_SUCH_OBJECT', `no snapshot belongs to a stack named ${wanted.name}: see \`${commandOf('ls', wanted)}\``)
+  const { at, notes } = chooseRun(view, runs, wanted, (match) => isByDefault(view, match))
+  const matches = runs[at]!
+  return { matches, notes: [...notes, ...matches.flatMap(({ snapshot }) => markNotes(snapshot))] }
+}
+
+/** The newest run first. */
+function runsOf(view: StoreView, snapshots: readonly VolumeSnapshot[], wanted: Wanted): readonly (readonly Match[])[] {
+  return [...groupBy(restorable(snapshots, wanted.idPrefix), ({ runId }) => runId).values()]
+    .map((run) => matchSnapshots(view, run))
+    .reverse()
 }
 
 export function labelOf(view: StoreView, { volume, snapshot }: Match): string {

@@ -1,5 +1,6 @@
 // Decides which volumes a run backs up.
 
+import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import { isWithin } from '../../api/mounts/bind-sources.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { isOfMachine } from '../../api/mounts/machine-folders.ts'
@@ -103,15 +104,3 @@ export function bindReason(view: StoreView, nodeId: string, name: string): strin
     : 'it is a bind mount'
 }
 
-/** The volume's labels according to each service or task that mounts it, or else its own. */
-export function labelsInEffect(view: StoreView, volume: Volume): readonly Labels[] {
-  const { nodeId, spec, slots } = volume
-  const claims = slots.flatMap(({ service: name, slot }) => {
-    const service = view.byName('service', name)
-    return service ? [slotOf(service, slot)] : []
-  })
-  const mounts = (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
-    .flatMap((slot) => dataMounts(slot))
-    .filter(({ name }) => name === spec.Name)
-  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [spec.Labels]
-}

@@ -1,5 +1,6 @@
 // The step of a run that removes expired snapshots, and then their data.
 
+import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import type { HistoryLength } from '../../api/backups/history-length.ts'
 import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import type { BackupCommand } from '../../api/messages/backup-commands.ts'
@@ -11,7 +12,6 @@ import { errorCode } from '../../lib/errors.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { labelsInEffect } from './coverage.ts'
 import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
 import { listWithRelatives } from './list-snapshots.ts'
 import { accessOf, backupOf, changeRepository, damageOf, requireRepository, snapshotsOf } from './repository.ts'

@@ -1,5 +1,6 @@
 // Chooses the path for a transfer: a direct link between its two nodes, or else a detour through the leader.
 
+import { LOCAL_LINK_PREFIX } from '../../api/links/commands.ts'
 import { isIPv6 } from 'node:net'
 import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
 import type { Node } from '../../api/objects.ts'
@@ -55,7 +56,8 @@ export class Links {
    * @throws {CodedError} STREAM_LOST if the link fails; `work` is aborted then, and the next attempt takes the detour
    */
   async during<T>(nodeIds: readonly [string, string], signal: AbortSignal, work: Work<T>): Promise<T> {
-    const { view, clock } = this.#options
+    const { view, clock, random } = this.#options
+    if (nodeIds[0] === nodeIds[1]) return work({ link: LOCAL_LINK_PREFIX + random.id() }, signal)
     const port = this.#port()
     if (port === 'off') return work({ detour: `${CLUSTER.transferPort.label} is off` }, signal)
     const [one, other] = nodeIds.map((id) => view.get('node', id))

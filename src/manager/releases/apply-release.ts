@@ -1,5 +1,6 @@
 // Applies a release: runs its steps, stores their progress, ends it, and rolls it back if it has failed.
 
+import { heldForData } from './data-wait.ts'
 import { isDeepStrictEqual } from 'node:util'
 import type { Release } from '../../api/objects.ts'
 import type { ReleaseState, ReleaseStep } from '../../api/releases/records.ts'
@@ -37,6 +38,8 @@ export function applyRelease(
   context: ReconcileContext,
 ): Decision {
   const { nowMs } = context
+  const held = heldForData(view, release, nowMs)
+  if (held) return held === release ? NOTHING : { transactions: [[updateTo(held)]] }
   const isRunning = release.state === 'running'
   const target = release.rollsBackOnFailure
     ? returnBase(withoutRunReleases(view, view.releasesOf(release.stack)))

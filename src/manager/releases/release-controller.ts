@@ -49,6 +49,10 @@ export class ReleaseController implements Controller {
       return
     }
     const object = next ?? old
+    if (object?.kind === 'stack') {
+      if (this.#watches.has(object.name)) yield object.name
+      return
+    }
     const stack = stackOf(object)
     if (object?.kind === 'task') {
       const watches = this.#watches.get(stack ?? '')

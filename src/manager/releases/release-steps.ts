@@ -1,5 +1,6 @@
 // Decides what a release does with each service.
 
+import { isRefilled } from '../tasks/stack-copies.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -52,10 +53,11 @@ export function plannedSteps(
     isPaused(service.updateStatus?.State) ||
     isInterrupted(view, service) ||
     isRestoredUndone(view, stack, service)
+  const hasOtherData = isRefilled(view, stack)
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
-    const hasPreStart = runsPreStart(spec, service) || (service && hasSkippedPreStart(view, stack, service))
+    const hasPreStart = runsPreStart(spec, hasOtherData ? undefined : service) || (service && hasSkippedPreStart(view, stack, service))
     // A service that stands for a host outside the cluster starts nothing, and its image may not exist.
     if (hasPreStart && !externalHost(spec)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')
@@ -77,7 +79,7 @@ export function plannedSteps(
     if (action === 'keep' || !service) return action === 'keep'
     return !hasPreStart && !isRetried(service) && isSameSpec(service.spec, withOptionalOf(service.spec, specs[at]!))
   }
-  if (!isUnfinished && removals.length === 0 && own.every(isSameWork)) {
+  if (!isUnfinished && !hasOtherData && removals.length === 0 && own.every(isSameWork)) {
     // No service changes what it does, so no job runs again.
     const steps = own.map(withStarts)
     return { steps, makesRelease: steps.some(({ action }) => action !== 'keep') }

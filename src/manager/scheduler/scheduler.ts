@@ -76,7 +76,7 @@ export class Scheduler implements Controller {
   *affected(event: StoreEvent, view: StoreView): Iterable<string> {
     if (this.#map.observe(event, view)) yield* emptied(this.#needRoom)
     const { old, new: next } = event
-    if (event.objectKind === 'node' || event.objectKind === 'volume' || event.objectKind === 'cluster') {
+    if (['node', 'volume', 'cluster', 'stack'].includes(event.objectKind)) {
       yield* emptied(this.#unplaced)
       // An awaited global service may have lost its last node.
       if (event.objectKind === 'node') yield* this.#dependent.keys()

@@ -13,3 +13,23 @@ export function copyOf(view: StoreView, stack: string | undefined): StackCopy | 
 export function copyByLabels(view: StoreView, labels: Labels | undefined): StackCopy | undefined {
   return copyOf(view, labels?.[STACK_LABEL])
 }
+
+/** Why the services of a copy wait, if its fill runs or has failed. */
+export function fillText(stack: string, { Source, Fill }: StackCopy): string {
+  if (Fill.State !== 'failed') return `waiting for the data of ${Source}`
+  const waysOut = `repeat the command with --data-from, or remove the copy with \`swarmctl down -p ${stack} --volumes\``
+  return `the data of ${Source} was not copied: ${Fill.Error}. Remove the cause and ${waysOut}`
+}
+
+/** Why no task of the stack may start; undefined unless it is a copy without whole data. */
+export function unfilledText(view: StoreView, stack: string | undefined): string | undefined {
+  const copy = copyOf(view, stack)
+  return copy?.Fill.HasData === false ? fillText(stack ?? '', copy) : undefined
+}
+
+/** Whether the copy gets or has got other data since a user's last release, whose migrations that data lacks. */
+export function isRefilled(view: StoreView, stack: string): boolean {
+  const fill = copyOf(view, stack)?.Fill
+  const last = fill && view.releasesOf(stack).findLast(({ asker }) => asker)
+  return fill !== undefined && last !== undefined && fill.State !== 'failed' && last.baseIndex <= fill.BaseIndex
+}

@@ -1,6 +1,7 @@
 // Executes the steps that send commands to nodes (copy, move, rename, restore), and stores their results. A volume's record may change
 // during such a job, so each result is checked against the current records before it is stored.
 
+import type { TransferJson } from '../../api/volumes/json.ts'
 import { successorImage } from '../../api/images/next-image.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
@@ -32,6 +33,8 @@ import type { Surveyor } from './survey/surveyor.ts'
 export interface JobContext
   extends Omit<LoopOptions, 'subscribe'>,
     Omit<TransferOptions, 'toNodeId' | 'history' | 'folders'> {
+  /** @param volumeId undefined: the progress is that of all volumes of the job */
+  readonly onProgress: (transfer: TransferJson, volumeId?: string) => void
   readonly surveyor: Pick<Surveyor, 'survey' | 'catchUp'>
 }
 

@@ -48,7 +48,7 @@ import {
 } from './records/volume-users.ts'
 import type { RestoreJob } from './restores/restore-jobs.ts'
 import { jobUsing, tasksToStop } from './restores/restore-step.ts'
-import { isRestoring, type Restoring } from './restores/restores.ts'
+import { isRestoring, type Restoring, restoredWith } from './restores/restores.ts'
 import { uncovered } from './survey/found-data.ts'
 import { lineStep } from './survey/line-step.ts'
 
@@ -144,6 +144,10 @@ function whileDownloading(view: StoreView, volumes: readonly Restoring[], nowMs:
     .filter(({ restore }) => !restore.reached && !isDown(view.get('node', restore.toNodeId)))
     .sort((a, b) => restoreRetryAtMs(a, nowMs) - restoreRetryAtMs(b, nowMs))
   if (!next) return undefined
+  if (next.restore.from) {
+    const others = restoredWith(view, next).filter(({ id }) => id !== next.id)
+    return { kind: 'restore', step: 'read', nodeId: next.restore.toNodeId, volumes: [next, ...others] }
+  }
   const untilMs = restoreRetryAtMs(next, nowMs)
   if (untilMs > nowMs) return { kind: 'rest', untilMs }
   return { kind: 'restore', step: 'download', nodeId: next.restore.toNodeId, volumes: [next] }

@@ -2,6 +2,7 @@
 // Steps that send commands to nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes,
 // and RESTORES.
 
+import { endedFills } from './restores/copy-fills.ts'
 import { setMaxListeners } from 'node:events'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
@@ -64,7 +65,8 @@ type KeeperOptions = VolumeLoopOptions & Pick<JobContext, 'surveyor' | 'links'>
 interface Running {
   readonly job: VolumeJob
   readonly scope: Scope
-  transfer?: TransferJson
+  /** by the volume's id, or under the empty text if it holds for all volumes of the job */
+  readonly transfers: Map<string, TransferJson>
 }
 
 export class VolumeKeeper implements Controller {
@@ -106,9 +108,8 @@ export class VolumeKeeper implements Controller {
   }
 
   transferOf(volumeId: string): TransferJson | undefined {
-    const { job, transfer } = this.#running.get(volumeId) ?? {}
-    // The volumes of a group are downloaded one after the other.
-    return job?.kind === 'restore' && job.volumes[0].id !== volumeId ? undefined : transfer
+    const { transfers } = this.#running.get(volumeId) ?? {}
+    return transfers?.get(volumeId) ?? transfers?.get('')
   }
 
   attach(wake: (key: string) => void): void {
@@ -122,10 +123,10 @@ export class VolumeKeeper implements Controller {
 
   *affected({ old, new: next }: StoreEvent, view: StoreView): Iterable<string> {
     const object = next ?? old
-    if (object?.kind === 'node' && this.#hasRestores) yield RESTORES
+    if ((object?.kind === 'node' && this.#hasRestores) || (next?.kind === 'stack' && next.copy)) yield RESTORES
     if (object?.kind === 'volume') {
       yield object.id
-      if (object.restore) yield RESTORES
+      if (object.restore || (old?.kind === 'volume' && old.restore)) yield RESTORES
       yield* idsOf(relativesOf(view, object).map(({ other }) => other))
       const namesakes = view.volumesNamed(object.spec.Labels[KEPT_LABEL] ?? object.spec.Name)
       yield* idsOf(isKept(object) ? namesakes : namesakes.filter(({ id }) => this.#related.has(id)))
@@ -161,9 +162,8 @@ export class VolumeKeeper implements Controller {
   reconcile(view: StoreView, id: string, context: ReconcileContext): Decision {
     if (id === RESTORES) {
       this.#hasRestores = view.list('volume').some(({ restore }) => restore)
-      return this.#hasRestores
-        ? { transactions: advanceRestores(view, context), requeueAtMs: context.nowMs + RESTORES_EVERY_MS }
-        : NOTHING
+      const transactions = [...endedFills(view), ...(this.#hasRestores ? advanceRestores(view, context) : [])]
+      return { transactions, requeueAtMs: this.#hasRestores ? context.nowMs + RESTORES_EVERY_MS : undefined }
     }
     const volume = view.get('volume', id)
     const group = volume && groupOf(view, volume)
@@ -181,8 +181,9 @@ export class VolumeKeeper implements Controller {
     }
     const step = nextVolumeStep(view, group, { ...context, leadsSinceMs: this.#leadsSinceMs })
     if (this.#related.has(id) || involvesOtherNodes(view, group)) this.#watched.add(id)
-    const running = group.map((one) => this.#running.get(one.id)).find(Boolean)
-    if (running && isOvertaken(view, group, running.job, step)) void running.scope.close()
+    const own = group.map((one) => this.#running.get(one.id)).find(Boolean)
+    if (own && isOvertaken(view, group, own.job, step)) void own.scope.close()
+    const running = involvedIn(group, step).some((one) => this.#running.has(one))
     this.#dequeue(id, running ? undefined : queueOf(step))
     if (step.kind === 'write') return { transactions: [step.transaction], requeueAtMs: context.nowMs }
     if (step.kind === 'rest') return { transactions: [], requeueAtMs: step.untilMs }
@@ -210,17 +211,16 @@ export class VolumeKeeper implements Controller {
   }
 
   #begin(group: VolumeGroup, job: VolumeJob): void {
-    const running: Running = { job, scope: new Scope(this.#scope.signal) }
+    const running: Running = { job, scope: new Scope(this.#scope.signal), transfers: new Map() }
     const { signal } = running.scope
     setMaxListeners(0, signal)
-    const onProgress = (transfer: TransferJson): void => {
-      running.transfer = transfer
-    }
-    for (const { id } of group) this.#running.set(id, running)
+    const onProgress = (transfer: TransferJson, volumeId = ''): void => void running.transfers.set(volumeId, transfer)
+    const ids = involvedIn(group, job)
+    for (const id of ids) this.#running.set(id, running)
     this.#scope.spawn('volume job', async () => {
       await this.#attempt(job, { ...this.#options, group, onProgress, signal })
       await running.scope.close()
-      for (const { id } of group) {
+      for (const id of ids) {
         this.#running.delete(id)
         this.#wake(id)
       }
@@ -256,8 +256,13 @@ function idsOf(volumes: readonly { readonly id: string }[]): readonly string[] {
   return volumes.map(({ id }) => id)
 }
 
+/** The ids of the volumes that the step occupies. A copy of a stack reads several groups together. */
+function involvedIn(group: VolumeGroup, step: VolumeStep): readonly string[] {
+  return [...new Set(idsOf(step.kind === 'restore' ? [...group, ...step.volumes] : group))]
+}
+
 function queueOf(step: VolumeStep): 'copy' | 'move' | undefined {
-  if (step.kind === 'restore') return step.step === 'download' ? 'move' : undefined
+  if (step.kind === 'restore') return step.step === 'download' || step.step === 'read' ? 'move' : undefined
   return step.kind === 'copy' || (step.kind === 'move' && step.move.phase === 'copying') ? step.kind : undefined
 }
 

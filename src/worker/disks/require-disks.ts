@@ -23,6 +23,6 @@ export async function requireDisks(disks: Pick<FolderDisks, 'findAbsent'>, comma
 function namesRead(command: NodeCommand): readonly string[] {
   if (command.kind === 'send' || command.kind === 'rename') return [command.volume.name]
   if (command.kind === 'check-carry' || command.kind === 'carry') return [command.folder]
-  if (command.kind === 'hold') return command.volumes.map(({ name }) => name)
+  if (command.kind === 'hold' || command.kind === 'measure') return command.volumes.map(({ name }) => name)
   return command.kind === 'store-volumes' ? command.volumes.map(({ source }) => source.name) : []
 }

@@ -1,5 +1,8 @@
 // Runs the leader's `link` command (api/links/commands.ts) on this node, and holds the open links until other commands take them.
 
+import { LOCAL_LINK_PREFIX } from '../../api/links/commands.ts'
+import { duplexPair } from '../../lib/net/duplex-pair.ts'
+import { BufferCollector } from '../../lib/process/buffer-collector.ts'
 import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
 import { FLOW_EVERY_MS, LINK_BROKEN, LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
@@ -15,7 +18,7 @@ export class NodeLinks {
   readonly #gate: LinkGate
   readonly #clock: Clock
   /** the open links that no command has taken yet, by ticket */
-  readonly #unused = new Map<string, LinkStream>()
+  readonly #unused = new Map<string, Duplex>()
   #commands = 0
 
   constructor(sockets: PeerSockets, clock: Clock) {
@@ -24,8 +27,9 @@ export class NodeLinks {
   }
 
   /** Hands over the open link with this ticket. Each link can be taken only once. @throws {CodedError} STREAM_LOST */
-  take(ticket: string): Duplex {
+  take(ticket: string, signal: AbortSignal): Duplex {
     const stream = this.#unused.get(ticket)
+    if (!stream && ticket.startsWith(LOCAL_LINK_PREFIX)) return this.#openLocal(ticket, signal)
     if (!stream) throw new CodedError('STREAM_LOST', 'the link to the other node has ended')
     this.#unused.delete(ticket)
     return stream
@@ -53,6 +57,15 @@ export class NodeLinks {
       this.#unused.delete(command.ticket)
       stream?.destroy()
     }
+  }
+
+  /** Returns one end, and keeps the other for the second command until `signal` aborts. */
+  #openLocal(ticket: string, signal: AbortSignal): Duplex {
+    const collector = new BufferCollector()
+    const [near, far] = duplexPair((sizeBytes) => collector.count(sizeBytes))
+    this.#unused.set(ticket, far)
+    signal.addEventListener('abort', () => this.#unused.delete(ticket), { once: true })
+    return near
   }
 
   async #meet(command: LinkCommand, tunnel: Tunnel, signal: AbortSignal): Promise<LinkStream> {

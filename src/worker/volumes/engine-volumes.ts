@@ -8,12 +8,11 @@ import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Task } from '../../api/objects.ts'
 import { guardedVolumes, isHeldElsewhere } from '../../api/tasks/restart-exclusions.ts'
 import type { CarryCommand } from '../../api/volumes/carry.ts'
-import { type Command, EMPTIED_SUFFIX, type Inventory } from '../../api/volumes/commands.ts'
+import { type Command, EMPTIED_SUFFIX, type Inventory, type MeasuredData } from '../../api/volumes/commands.ts'
 import { arrivalId, type FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../api/volumes/labels.ts'
 import { firstLineage, granted, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
-import { isDownloadId } from '../../api/volumes/restore.ts'
 import { Scope, untilAborted } from '../../lib/async/scope.ts'
 import { errorMessage } from '../../lib/errors.ts'
 import type { Log } from '../../lib/log.ts'
@@ -21,7 +20,7 @@ import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
 import type { EngineClient } from '../docker/engine-client.ts'
 import { FolderCarrier } from './folder-carrier.ts'
-import { checkFolders } from './folder-checks.ts'
+import { checkFolders, measureData } from './folder-checks.ts'
 import { type Absence, lineageAfter, type NodeVolumes, type Receiver, type Sender } from './node-volumes.ts'
 import { PauseGate } from './pause-gate.ts'
 import type { PauseGuard } from './pause-guard.ts'
@@ -166,8 +165,12 @@ export class EngineVolumes implements NodeVolumes {
     return this.#freezer.hook(command, signal)
   }
 
-  freeze(command: Command<'hold'>, whileFrozen: () => Promise<unknown>, signal: AbortSignal): Promise<number> {
-    return this.#freezer.freeze(command, whileFrozen, signal)
+  measure({ volumes }: Command<'measure'>): Promise<readonly MeasuredData[]> {
+    return Promise.all(volumes.map(async (one) => measureData(await this.#catalog.directoryOf(one), this.#options.clock)))
+  }
+
+  freeze(...given: Parameters<NodeVolumes['freeze']>): Promise<number> {
+    return this.#freezer.freeze(...given)
   }
 
   send(command: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
@@ -183,7 +186,8 @@ export class EngineVolumes implements NodeVolumes {
 
   seal(command: Command<'seal'>): Promise<boolean> {
     return this.#disk.withCopies(command.id, async (copies) => {
-      if (isDownloadId(command.id)) return (await this.#disk.open()).folders.seal(command.id).then(() => false)
+      const { folders } = await this.#disk.open()
+      if (await folders.has(command.id)) return folders.seal(command.id).then(() => false)
       await copies.seal(command)
       const last = await copies.lastBeforeEmpty(command.id)
       if (!last) return false

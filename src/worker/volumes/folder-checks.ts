@@ -6,7 +6,7 @@ import { dirname } from 'node:path'
 import { overlaps } from '../../api/mounts/bind-sources.ts'
 import { isMovableFolder } from '../../api/mounts/movable-folder.ts'
 import { isFolder, pathOfFolder } from '../../api/mounts/stored-folders.ts'
-import type { Command } from '../../api/volumes/commands.ts'
+import type { Command, MeasuredData } from '../../api/volumes/commands.ts'
 import type { FoundFolder, Ownership } from '../../api/volumes/folder-moves.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
@@ -35,7 +35,7 @@ export async function checkFolders(
     for (const other of [...folders, ...others].filter((one) => !isOnNetwork(one, mounted)))
       await requireNoDetour(name, path, other)
     const kind = await kindAt(path)
-    const diskBytes = measures && kind !== 'missing' ? await diskBytesAt(path, kind, clock) : 0
+    const diskBytes = measures && kind !== 'missing' ? Math.max(0, (await measureData(path, clock)).diskBytes) : 0
     found.push({ path, kind, diskBytes, parents: await parentsOf(path) })
   }
   await requireRoom(neededBytes, engineRoot)
@@ -70,9 +70,11 @@ async function kindAt(path: string): Promise<FoundFolder['kind']> {
   return (await isEmpty(path)) ? 'empty' : 'folder'
 }
 
-async function diskBytesAt(path: string, kind: FoundFolder['kind'], clock: Clock): Promise<number> {
-  if (kind === 'file') return 512 * (await stat(path)).blocks
-  return (await tryWithin(clock, MEASURE_WITHIN_MS, (signal) => measureTree(path, signal)))?.diskBytes ?? 0
+export async function measureData(path: string, clock: Clock): Promise<MeasuredData> {
+  const found = await stat(path)
+  if (found.isFile()) return { isFile: true, diskBytes: 512 * found.blocks }
+  const size = await tryWithin(clock, MEASURE_WITHIN_MS, (signal) => measureTree(path, signal))
+  return { isFile: false, diskBytes: size?.diskBytes ?? -1 }
 }
 
 async function parentsOf(path: string): Promise<readonly Ownership[]> {

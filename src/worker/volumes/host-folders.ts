@@ -134,6 +134,11 @@ export class HostFolders {
     return directory
   }
 
+  /** Whether the id is that of a folder's download, complete or not. */
+  async has(id: string): Promise<boolean> {
+    return (await this.#folderOf(id)) !== ''
+  }
+
   /** @throws {CodedError} COPY_DROPPED */
   async seal(id: string): Promise<void> {
     const path = await this.#folderOf(id)

@@ -6,7 +6,7 @@ import type { CommandNote } from '../../api/messages/node-command.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { Task } from '../../api/objects.ts'
 import type { CarryCommand } from '../../api/volumes/carry.ts'
-import type { Changes, Command, Inventory, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
+import type { Changes, Command, Inventory, MeasuredData, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
 import type { FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'
@@ -38,8 +38,17 @@ export interface NodeVolumes {
   list(command: Command<'list'>): Promise<Inventory>
   checkFolders(command: Command<'check-folders'>): Promise<readonly FoundFolder[]>
   hook(command: Command<'hook'>, signal: AbortSignal): Promise<void>
-  /** Executes the command `hold`: freezes the volumes until `whileFrozen` resolves. */
-  freeze(command: Command<'hold'>, whileFrozen: () => Promise<unknown>, signal: AbortSignal): Promise<number>
+  measure(command: Command<'measure'>): Promise<readonly MeasuredData[]>
+  /**
+   * Executes the command `hold`: freezes the volumes until `whileFrozen` resolves.
+   * @param beforePause only for a joint hold: resolves when the other nodes are ready too
+   */
+  freeze(
+    command: Command<'hold'>,
+    whileFrozen: () => Promise<unknown>,
+    signal: AbortSignal,
+    beforePause?: () => Promise<unknown>,
+  ): Promise<number>
   send(command: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void>
   receive(command: Command<'receive'>, sender: Sender, signal: AbortSignal): Promise<void>
   seal(command: Command<'seal'>): Promise<boolean>
@@ -96,8 +105,12 @@ export function applyVolumeCommand(
       return volumes.checkFolders(command)
     case 'hook':
       return volumes.hook(command, signal)
-    case 'hold':
-      return volumes.freeze(command, () => ask({ kind: 'held' }), signal)
+    case 'measure':
+      return volumes.measure(command)
+    case 'hold': {
+      const beforePause = command.isJoint ? (): Promise<unknown> => ask({ kind: 'locked' }) : undefined
+      return volumes.freeze(command, () => ask({ kind: 'held' }), signal, beforePause)
+    }
     case 'send':
       return volumes.send(
         command,

@@ -2,7 +2,7 @@
 // moment. A copy of files from different moments could be one that no database opens. On the wire, the command to freeze is `hold`.
 
 import { stat } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Command, SourceVolume } from '../../api/volumes/commands.ts'
 import { captured, type Lineage } from '../../api/volumes/lineage.ts'
@@ -40,7 +40,7 @@ interface Frozen {
   readonly files: string
   readonly untilMs: number
   readonly lineage?: Lineage | undefined
-  /** tells when all frozen volumes have been read; set only if containers stay paused while the files are read */
+  /** tells when the pause may end; set only if containers stay paused until `send` has read the files, or has begun with their clones */
   readonly readers?: PauseReaders | undefined
 }
 
@@ -63,13 +63,12 @@ export class VolumeFreezer {
   /**
    * Freezes the volumes until `whileFrozen` resolves, and returns the length of the pause in milliseconds. With reflinks, the writers are
    * paused only while the files are cloned. Without, they stay paused until `send` has read all volumes.
-   * @param isCopy false if the files go to no other node, so that the lineages stay as they are
    */
   freeze(
-    { volumes, maxPauseMs, holders, history }: Command<'hold'>,
+    { volumes, maxPauseMs, holders, history, keepsLineages, isJoint }: Command<'hold'>,
     whileFrozen: () => Promise<unknown>,
     signal: AbortSignal,
-    isCopy = true,
+    beforePause?: () => Promise<unknown>,
   ): Promise<number> {
     const names = volumes.map(({ name }) => name)
     return this.#options.locks.volumes(names, () =>
@@ -83,11 +82,12 @@ export class VolumeFreezer {
             await runProgram('cp', ['-a', '--reflink=always', '--', directory, files[at]!], { signal: paused })
           }
         }
-        const readers = maxPauseMs > 0 && !clones ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+        const readers = maxPauseMs > 0 && (!clones || isJoint) ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+        await beforePause?.()
         signal.throwIfAborted()
         try {
           for (const [at, { id, name }] of volumes.entries()) {
-            const lineage = isCopy ? await this.#capture(name, { holders, history }, untilMs) : undefined
+            const lineage = keepsLineages ? undefined : await this.#capture(name, { holders, history }, untilMs)
             this.#frozen.set(id, { files: files[at]!, untilMs, lineage, readers })
           }
           let released: Promise<unknown> | undefined
@@ -96,7 +96,10 @@ export class VolumeFreezer {
             return readers ? Promise.race([released, readers.finished]) : released
           }
           const { pauses } = this.#options
-          const work = clones ? clone : read
+          const work = async (paused: AbortSignal): Promise<void> => {
+            if (clones) await clone(paused)
+            if (!clones || isJoint) await read()
+          }
           const pauseMs = await (maxPauseMs > 0
             ? pauses.whilePaused(volumes, maxPauseMs, work)
             : pauses.whileUnwritten(volumes, work))
@@ -112,7 +115,7 @@ export class VolumeFreezer {
   }
 
   /** Sends the frozen files if the volume is frozen, and otherwise the files that its containers are using. */
-  async send({ volume, sinceMs, isMove }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
+  async send({ volume, sinceMs, isMove, fileName }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#options
     // Refuse a move now if a container outside any task writes to the volume. Otherwise the move would stop the tasks, and only then fail.
     if (isMove) await this.#options.containers.requireUnwritten([volume.name], 'except by tasks')
@@ -123,8 +126,10 @@ export class VolumeFreezer {
       untilMs: await markTime(directory, clock),
     }
     const reads = files !== directory ? 'clone' : frozen ? 'still' : 'live'
-    const onRead = readers?.begin(volume.id) ?? (() => {})
-    const spoolFile = readers && join((await this.#options.disk.open()).scratch, random.id())
+    if (reads === 'clone') readers?.begin(volume.id)()
+    const waiting = reads === 'clone' ? undefined : readers
+    const onRead = waiting?.begin(volume.id) ?? (() => {})
+    const spoolFile = waiting && join((await this.#options.disk.open()).scratch, random.id())
     const sendFrom = async (from: string, { paths, largeFiles }: Omit<Scan, 'inodes'>): Promise<void> => {
       const offer = largeFiles.length > 0 && { blocksFormat: BLOCKS_FORMAT }
       receiver.onChanges({ paths, seesRenames: true, ...offer, untilMs, lineage })
@@ -135,7 +140,7 @@ export class VolumeFreezer {
       return this.#changedFiles.during({ directory, sinceMs, untilMs, reads }, signal, (scan) => sendFrom(files, scan))
     // rsync's root must be a folder, and that of a single file has other files, which the receiver must not be able to ask for.
     await this.#options.disk.withScratch(async (scratch) => {
-      const args = ['-a', '--reflink=auto', '--', directory, join(scratch, SINGLE_FILE)]
+      const args = ['-a', '--reflink=auto', '--', directory, join(scratch, basename(fileName ?? SINGLE_FILE))]
       await withDiskReserve(scratch, clock, signal, (sparing) => runProgram('cp', args, { signal: sparing }))
       await sendFrom(scratch, { paths: undefined, largeFiles: [] })
     })
@@ -149,7 +154,7 @@ export class VolumeFreezer {
     signal: AbortSignal,
   ): Promise<number> {
     const read = (): Promise<unknown> => whileFrozen(volumes.map(({ id }) => this.#frozen.get(id)!.files))
-    return this.freeze({ kind: 'hold', volumes, maxPauseMs }, read, signal, false)
+    return this.freeze({ kind: 'hold', volumes, maxPauseMs, keepsLineages: true }, read, signal)
   }
 
   /** Local copies in `root`, which take their files from this freezer. */

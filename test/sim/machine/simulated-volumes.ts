@@ -6,7 +6,7 @@ import { isFolder } from '../../../src/api/mounts/stored-folders.ts'
 import type { Task } from '../../../src/api/objects.ts'
 import type { Labels } from '../../../src/api/spec.ts'
 import type { CarryCommand, CheckedSides } from '../../../src/api/volumes/carry.ts'
-import type { Command, Inventory } from '../../../src/api/volumes/commands.ts'
+import type { Command, Inventory, MeasuredData } from '../../../src/api/volumes/commands.ts'
 import { arrivalId, type FoundFolder } from '../../../src/api/volumes/folder-moves.ts'
 import { KEPT_LABEL } from '../../../src/api/volumes/labels.ts'
 import {
@@ -260,14 +260,22 @@ export class SimulatedVolumes implements NodeVolumes {
     for (const task of this.writersOf(name)) this.#write(task)
   }
 
+  async measure({ volumes }: Command<'measure'>): Promise<readonly MeasuredData[]> {
+    for (const volume of volumes) await this.#require(volume)
+    return volumes.map(() => ({ isFile: false, diskBytes: 1 }))
+  }
+
   async freeze(
-    { volumes, maxPauseMs, holders = [], history = '' }: Command<'hold'>,
+    { volumes, maxPauseMs, holders = [], history = '', keepsLineages }: Command<'hold'>,
     whileFrozen: () => Promise<unknown>,
+    _signal?: AbortSignal,
+    beforePause?: () => Promise<unknown>,
   ): Promise<number> {
     const names = volumes.map(({ name }) => name)
     for (const volume of volumes) await this.#require(volume)
+    await beforePause?.()
     if (maxPauseMs === 0) for (const name of names) this.#requireUnwritten(name)
-    for (const name of names) this.#capture(name, { name, holders, history, stillAt: this.#now() })
+    for (const name of keepsLineages ? [] : names) this.#capture(name, { name, holders, history, stillAt: this.#now() })
     if (names.some((name) => this.tooLarge.has(name) && this.writersOf(name).length > 0)) {
       await sleep(this.#clock, maxPauseMs)
       throw new CodedError('PAUSE_TOO_LONG', 'the copy needs a longer pause than io.swarmctl.copy-max-pause allows')

@@ -55,6 +55,13 @@ const MAX_NAME_LENGTH = 512
 /** For this long, the same request counts as repeated, for example by a client that was killed. It would discard the writes since. */
 const REPEATED_WITHIN_MS = 3_600_000
 
+interface Listing {
+  readonly snapshots: readonly Snapshot[]
+  readonly wanted: Wanted
+  readonly gaps: Gaps
+  readonly ofOthers: readonly Snapshot[]
+}
+
 interface Plan {
   readonly state: RestoreJson['State']
   /** each with the volume that gets the snapshot; `volume` is undefined if it has to be created */
@@ -66,37 +73,19 @@ interface Plan {
 
 /** @throws {CodedError} INVALID_PARAMETER, NO_SUCH_OBJECT, AMBIGUOUS, CONFLICT, FORBIDDEN, and the errors of the repository */
 export async function restoreVolumes(context: MaintenanceContext, request: RestoreRequest): Promise<RestoreJson> {
-  const { clock, objectId, rights = ADMIN } = context
+  const { objectId, rights = ADMIN } = context
   const view = wholeView(context.view)
-  const asked = wantedBy(request, clock.wallMs())
-  if (request.Cluster && rights.role !== 'admin')
-    throw new CodedError('FORBIDDEN', "only an admin may restore another cluster's snapshots")
-  const repository = requireRepository(view)
-  const last: Gaps['last'] = asked.cluster ? new Map() : lastSnapshots(view)
-  const { own, ofOthers, unreadable } = await listWithRelatives({ ...context, view }, repository)
-  if (unreadable.length > 0 && !damageOf(repository))
-    await context.keeper.reportDamage(repository, unreadableDamage(unreadable))
-  const listed = asked.cluster ? ofCluster(view, ofOthers, asked.cluster) : own
-  // The id of a state stands for the end of its run.
-  const state = listed.find(
-    (one) =>
-      one.kind === 'state' &&
-      asked.idPrefix !== '' &&
-      one.id.startsWith(asked.idPrefix) &&
-      mayReadSnapshot(rights, one),
-  )
-  const wanted = state ? { ...asked, idPrefix: '' } : asked
-  const snapshots = listed.filter(({ kind, number }) => kind !== 'volume' || number <= (state?.number ?? Infinity))
-  const gaps = { last, listed, unreadable, untilMs: state?.timeMs ?? asked.untilMs }
+  const { snapshots, wanted, gaps, ofOthers } = await snapshotsFor({ ...context, view }, request)
+  const { unreadable } = gaps
   const planNow = (): Plan => {
     try {
       return planRestore({ ...context, view }, snapshots, wanted, request, gaps)
     } catch (error) {
       if (errorCode(error) !== 'NO_SUCH_OBJECT') throw error
-      const showsOthers = !asked.cluster && rights.role === 'admin'
+      const showsOthers = !wanted.cluster && rights.role === 'admin'
       const hints = [
         unreadable.length > 0 ? `The repository also has ${unreadableText(unreadable)}.` : '',
-        showsOthers ? otherClustersText(otherSnapshotsJson(view, ofOthers, asked.name)) : '',
+        showsOthers ? otherClustersText(otherSnapshotsJson(view, ofOthers, wanted.name)) : '',
       ].filter(Boolean)
       throw hints.length > 0 ? new CodedError('NO_SUCH_OBJECT', [errorMessage(error), ...hints].join('\n')) : error
     }
@@ -130,6 +119,32 @@ export async function restoreVolumes(context: MaintenanceContext, request: Resto
   const Folders = folders.map((match) => labelOf(view, match))
   const Notes = redactedAnswer(context.view, plan.notes)
   return { State, Volumes, Unnamed, ...(Folders.length > 0 && { Folders }), Notes }
+}
+
+/** Lists the snapshots from which the request chooses. @param context its view is the whole store */
+export async function snapshotsFor(context: MaintenanceContext, request: RestoreRequest): Promise<Listing> {
+  const { view, clock, rights = ADMIN } = context
+  const asked = wantedBy(request, clock.wallMs())
+  if (request.Cluster && rights.role !== 'admin')
+    throw new CodedError('FORBIDDEN', "only an admin may restore another cluster's snapshots")
+  const repository = requireRepository(view)
+  const last: Gaps['last'] = asked.cluster ? new Map() : lastSnapshots(view)
+  const { own, ofOthers, unreadable } = await listWithRelatives(context, repository)
+  if (unreadable.length > 0 && !damageOf(repository))
+    await context.keeper.reportDamage(repository, unreadableDamage(unreadable))
+  const listed = asked.cluster ? ofCluster(view, ofOthers, asked.cluster) : own
+  // The id of a state stands for the end of its run.
+  const state = listed.find(
+    (one) =>
+      one.kind === 'state' &&
+      asked.idPrefix !== '' &&
+      one.id.startsWith(asked.idPrefix) &&
+      mayReadSnapshot(rights, one),
+  )
+  const wanted = state ? { ...asked, idPrefix: '' } : asked
+  const snapshots = listed.filter(({ kind, number }) => kind !== 'volume' || number <= (state?.number ?? Infinity))
+  const gaps = { last, listed, unreadable, untilMs: state?.timeMs ?? asked.untilMs }
+  return { snapshots, wanted, gaps, ofOthers }
 }
 
 /** @throws {CodedError} NO_SUCH_OBJECT */
@@ -348,14 +363,22 @@ function isCancelled({ restore, presence }: Volume): boolean {
   return !restore && presence === 'missing'
 }
 
-/** Why the volume cannot be restored now; empty if it can. */
-function obstacleOf(view: StoreView, volume: Volume, wanted: VolumeRestore): string {
-  const { nodeId, spec, storage, move, restore } = volume
+/** Why no restore can replace the volume's data now; empty if one can. */
+export function busyText(view: StoreView, volume: Volume): string {
+  const { spec, storage, move, restore } = volume
   if (restore) return beingRestored(volume)
   if (move) return 'it is being moved: wait, or end that with `swarmctl volume move --stop`'
   if (storage !== 'plain' && !isFolder(spec.Name)) return 'it has a driver or options now: restore it with --to'
   if (isContested(view, volume))
     return 'other data may be newer: see `swarmctl volume check`, and choose with `swarmctl volume use` first'
+  return ''
+}
+
+/** Why the volume cannot be restored now; empty if it can. */
+function obstacleOf(view: StoreView, volume: Volume, wanted: VolumeRestore): string {
+  const { nodeId, spec } = volume
+  const busy = busyText(view, volume)
+  if (busy) return busy
   const obstacle = isLost(view, volume)
     ? ''
     : downloadObstacle(view, nodeId) || pathObstacle(view.get('node', nodeId), spec.Name, wanted)

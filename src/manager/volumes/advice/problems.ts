@@ -18,7 +18,7 @@ import {
   type VolumeGroup,
   wholeCopies,
 } from '../records/volume-users.ts'
-import { restoreText } from '../restores/restore-step.ts'
+import { originText, restoreText } from '../restores/restore-step.ts'
 import { isRestoring } from '../restores/restores.ts'
 import { divergenceText } from './choice-texts.ts'
 import { unneededText } from './external-users.ts'
@@ -71,7 +71,7 @@ export function volumeLines(view: StoreView, volume: Volume, nowMs: number): rea
     ...copies.map((copy) => `node ${nodeName(view, copy.nodeId)} has a copy of ${ago(copy.takenAt, nowMs)}`),
     ...(backup ? [`it has a backup of ${ago(backup.at, nowMs)}`] : []),
     ...(isRestoring(volume)
-      ? [`it is being restored from the backup of ${toSecond(volume.restore.takenAt)}: ${restoreText(view, volume)}`]
+      ? [`it is being restored from ${originText(volume.restore)}: ${restoreText(view, volume)}`]
       : []),
     ...(move && !volume.restore
       ? [`it moves to node ${nodeName(view, move.toNodeId)} (${move.cause}, ${move.phase})`]

@@ -23,7 +23,7 @@ import {
 } from '../records/volume-texts.ts'
 import { groupOf, isLost, tasksMounting, usersOf } from '../records/volume-users.ts'
 import { isUnplaced, placeRestore } from '../restores/restore-places.ts'
-import { restoreText } from '../restores/restore-step.ts'
+import { originText, restoreText } from '../restores/restore-step.ts'
 import { isRestoring, type Restoring } from '../restores/restores.ts'
 import { choiceText, divergenceText } from './choice-texts.ts'
 import { activationCommand } from './closed-home.ts'
@@ -77,7 +77,7 @@ export function waitClauses(
 export function restoreWaitText(view: StoreView, volume: Restoring): string {
   const { spec, restore, problem } = volume
   const failure = problem?.action === 'restore' ? `; the last attempt has failed: ${problem.message}` : ''
-  return `waiting for the volume ${spec.Name} to be restored from the backup of ${toSecond(restore.takenAt)}: ${restoreText(view, volume)}${failure}${unplacedRemedy(view, volume)}`
+  return `waiting for the volume ${spec.Name} to be restored from ${originText(restore)}: ${restoreText(view, volume)}${failure}${unplacedRemedy(view, volume)}`
 }
 
 /** The end of a text about a restore that no node can take; otherwise empty. */

@@ -22,11 +22,11 @@ import { nodeObstacle } from '../moves/targets.ts'
 import { unheardNodes } from '../records/history.ts'
 import { nodeName } from '../records/volume-texts.ts'
 
-/** A service with the volumes of its first replica. */
-interface User {
+/** A replica with its volumes. */
+export interface User {
   readonly service: Service
   readonly task: Task
-  readonly mounts: readonly DataMount[]
+  readonly mounts: readonly (Pick<DataMount, 'name' | 'writes'> & Partial<DataMount>)[]
 }
 
 /** Where the services' other data lies. The store knows bind sources only of services that exist. */
@@ -34,6 +34,8 @@ export interface PlaceHints {
   readonly contents: readonly PathContentsJson[]
   /** see `VolumeFillsRequest.Nodes` */
   readonly nodes: Readonly<Record<string, string>>
+  /** a further reason why a node cannot take the volume; empty if there is none */
+  readonly obstacle?: (node: Node) => string
 }
 
 /**
@@ -48,7 +50,7 @@ export function fillPlaces(
   names: readonly string[],
   hints: PlaceHints = { contents: [], nodes: {} },
 ): readonly VolumeFillJson[] {
-  const users = services.map(userOf)
+  const users = services.map((service) => userOf(service, 1))
   const chosen = new Map<string, string>()
   const fills: VolumeFillJson[] = []
   for (const name of [...new Set(names)].sort(compareText)) {
@@ -65,13 +67,13 @@ export function fillPlaces(
   return fills
 }
 
-function userOf(service: Service): User {
-  const request = { id: service.id, slot: 1, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } } as const
+export function userOf(service: Service, slot: number): User {
+  const request = { id: service.id, slot, nodeId: '', desiredState: 'running', origin: { kind: 'replica' } } as const
   const task = newTask(service, undefined, request, 0)
   return { service, task, mounts: dataMounts(task).filter(({ isBind }) => !isBind) }
 }
 
-function mountOf({ mounts }: User, name: string): DataMount | undefined {
+function mountOf({ mounts }: User, name: string): User['mounts'][number] | undefined {
   return mounts.find((mount) => mount.name === name)
 }
 
@@ -83,15 +85,15 @@ function requireFollowers(view: StoreView, users: readonly User[], name: string)
     const { spec } = user.service
     if (isGlobal(spec))
       throw refusal(name, `the global service ${spec.Name} has a volume on each node: mount the folder as files`)
-    if (labelledToStay(false, mountOf(user, name)!.labels, spec.Labels, view.cluster()?.spec.Labels) === false)
+    if (labelledToStay(false, mountOf(user, name)!.labels ?? {}, spec.Labels, view.cluster()?.spec.Labels) === false)
       throw refusal(name, `${spec.Name} does not follow its volumes: give it the label ${VOLUMES_LABEL}=stay`)
   }
 }
 
 /** The given users, and all that share a volume or a network namespace with one of them, also through others. */
-function groupOf(all: readonly User[], first: readonly User[]): readonly User[] {
+export function groupOf(all: readonly User[], first: readonly User[]): readonly User[] {
   const group = new Set(first)
-  const joins = (a: User, b: User): boolean => networkOwnerName(a.task.serviceLabels) === b.task.serviceName
+  const joins = (a: User, b: User): boolean => networkOwnerName(a.task.serviceLabels) === b.task.serviceName && a.task.slot === b.task.slot
   const shares = (a: User, b: User): boolean =>
     a.mounts.some(({ name }) => mountOf(b, name)) || joins(a, b) || joins(b, a)
   for (const user of group)
@@ -100,16 +102,16 @@ function groupOf(all: readonly User[], first: readonly User[]): readonly User[] 
 }
 
 /** @param chosen the nodes of the fills so far, by the volume's name */
-function chooseNode(
+export function chooseNode(
   view: StoreView,
   group: readonly User[],
   name: string,
   chosen: ReadonlyMap<string, string>,
-  { contents, nodes: former }: PlaceHints,
+  { contents, nodes: former, obstacle: further }: PlaceHints,
 ): string {
   const homes = group.flatMap(({ task, mounts }) =>
     mounts.flatMap((mount) => {
-      const claimed = view.volumesOfSlot(task.serviceName, 1).find(({ spec }) => spec.Name === mount.name)
+      const claimed = view.volumesOfSlot(task.serviceName, task.slot).find(({ spec }) => spec.Name === mount.name)
       return chosen.get(mount.name) ?? (claimed ?? view.volumesNamed(mount.name)[0])?.nodeId ?? []
     }),
   )
@@ -126,9 +128,10 @@ function chooseNode(
   const nodes = rankNodes(view, { task: group[0]?.task, first, amongEquals: [load] }).filter(
     ({ id }) => homes.length === 0 || homes.includes(id),
   )
-  const node = nodes.find((one) => obstacle(view, group, one) === '')
+  const obstacleOn = (one: Node): string => obstacle(view, group, one) || (further?.(one) ?? '')
+  const node = nodes.find((one) => obstacleOn(one) === '')
   if (node) return node.id
-  const reasons = nodes.slice(0, 3).map((one) => `${nodeName(view, one.id)}: ${obstacle(view, group, one)}`)
+  const reasons = nodes.slice(0, 3).map((one) => `${nodeName(view, one.id)}: ${obstacleOn(one)}`)
   const which = homes.length === 0 ? 'no node' : 'no node that has the other volumes of its services'
   throw refusal(name, [`${which} can take it`, ...reasons.sort(compareText)].join('; '))
 }
@@ -144,8 +147,11 @@ function obstacle(view: StoreView, group: readonly User[], node: Node): string {
     // The deployment replaces the tasks of an existing service, so the room that they take is no obstacle.
     const isNew = !view.byName('service', task.serviceName)
     const filters = filtersFor(task).filter(({ dependsOnTasks }) => isNew || !dependsOnTasks)
-    const count = isNew && staysTogether(view, service.spec) ? Math.max(replicas(service.spec), 1) : 1
-    for (let slot = 1; slot <= count; slot++) {
+    const isTogether = isNew && staysTogether(view, service.spec)
+    // The first replica then stands for all.
+    if (isTogether && task.slot > 1) continue
+    const last = isTogether ? Math.max(replicas(service.spec), 1) : task.slot
+    for (let slot = task.slot; slot <= last; slot++) {
       const refused = refusalOf(filters, info)
       if (refused) return `${task.serviceName} cannot run there (${refused.detail || refused.reason})`
       if (isNew) info.put(asAssigned({ ...task, id: `${task.id}.${slot}`, slot }, node.id))

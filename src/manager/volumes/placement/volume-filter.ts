@@ -1,6 +1,8 @@
 // Decides which nodes a task's volumes allow: only those that have the data that it needs (claims/slot-data.ts). The task waits while that
 // data is unreachable, possibly outdated, or still being written by a stopping task. A slot without data can go anywhere.
 
+import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { unfilledText } from '../../tasks/stack-copies.ts'
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import { type DataMount, dataMounts } from '../../../api/mounts/data-mounts.ts'
@@ -60,11 +62,12 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const replaced = [...folders, ...foldersInMotion(view, task)]
   const followed = followedFolder(view, task)
   const outdated = outdatedSide(view, task)
-  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed && !outdated) return undefined
+  const unfilled = unfilledText(view, task.serviceLabels[STACK_LABEL])
+  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed && !outdated && !unfilled) return undefined
   const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...replaced.flatMap(closedNodes)])
   const ties: Tie[] = []
   let preferredNodeId: string | undefined
-  let waitText = outdated ? `this version of the service mounts ${outdated}: run \`swarmctl up\`` : excluded?.text
+  let waitText = outdated ? `this version of the service mounts ${outdated}: run \`swarmctl up\`` : (unfilled ?? excluded?.text)
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)

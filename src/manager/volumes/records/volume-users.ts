@@ -1,5 +1,6 @@
 // Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
 
+import type { Labels } from '../../../api/spec.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { bindSources } from '../../../api/mounts/bind-sources.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
@@ -194,6 +195,19 @@ export function settingsOf(view: StoreView, volumes: readonly Volume[]): CopySet
     usersOf(view, volume).map(({ service, mount }) => mountSettings(view, service.id, mount, volume)),
   )
   return all.sort((a, b) => b.copies - a.copies || a.everyMs - b.everyMs)[0] ?? copySettings({})
+}
+
+/** The volume's labels according to each service or task that mounts it, or else its own. */
+export function labelsInEffect(view: StoreView, volume: Volume): readonly Labels[] {
+  const { nodeId, spec, slots } = volume
+  const claims = slots.flatMap(({ service: name, slot }) => {
+    const service = view.byName('service', name)
+    return service ? [slotOf(service, slot)] : []
+  })
+  const mounts = (claims.length > 0 ? claims : tasksMounting(view, nodeId, [spec.Name]))
+    .flatMap((slot) => dataMounts(slot))
+    .filter(({ name }) => name === spec.Name)
+  return mounts.length > 0 ? mounts.map((mount) => labelsOf(mount, volume)) : [spec.Labels]
 }
 
 /** Whether the volume's data is gone, or its node is down. */

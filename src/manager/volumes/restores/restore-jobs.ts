@@ -1,5 +1,7 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
+import type { Links } from '../../links/links.ts'
+import { readSources } from './read-sources.ts'
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { BackupCommandOf, Download } from '../../../api/messages/backup-commands.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
@@ -22,19 +24,23 @@ import type { Surveyor, VolumeLoopOptions } from '../survey/surveyor.ts'
 import { comesWithOuter, keptPlace, lacksDisk, outerFirst, outerFolder } from './folder-targets.ts'
 import { keepFoundFiles } from './found-files.ts'
 import { dataOf, replaceable, storeReplaced } from './restore-in-place.ts'
-import { completeRestore, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
+import { completeRestore, failFill, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
 
-/** `check` confirms that the switch will work, while the restore can still be given up. */
+/**
+ * `read` is the download of all volumes of a copy from its source, also of those on other nodes. `check` confirms that the switch will
+ * work, while the restore can still be given up.
+ */
 export interface RestoreJob {
   readonly kind: 'restore'
-  readonly step: 'download' | 'check' | 'install'
+  readonly step: 'download' | 'read' | 'check' | 'install'
   readonly nodeId: string
   readonly volumes: readonly [Restoring, ...Restoring[]]
 }
 
 interface RestoreContext extends Omit<VolumeLoopOptions, 'subscribe'> {
   readonly surveyor: Pick<Surveyor, 'survey'>
-  readonly onProgress: (transfer: TransferJson) => void
+  readonly links: Links
+  readonly onProgress: (transfer: TransferJson, volumeId: string) => void
   readonly signal: AbortSignal
 }
 
@@ -68,6 +74,11 @@ export async function runRestoreJob(job: RestoreJob, generation: number, context
         })
       }
       return reach('downloaded')
+    case 'read': {
+      const takenAt = await readSources(job.volumes, generation, context)
+      for (const { id } of job.volumes) found.set(id, { takenAt, generation })
+      return reach('downloaded')
+    }
     case 'check': {
       const inventory = await surveyTarget(job, context)
       await check(job, context)
@@ -90,7 +101,11 @@ export function storeRestoreFailure(job: RestoreJob, error: unknown, context: Re
   const { view, clock } = context
   const { nodeId, volumes } = job
   const names = volumes.map(({ spec }) => spec.Name).join(' and ')
-  const message = `node ${nodeName(view, nodeId)} could not restore ${names}: ${errorMessage(error)}`
+  const message =
+    job.step === 'read' ? errorMessage(error) : `node ${nodeName(view, nodeId)} could not restore ${names}: ${errorMessage(error)}`
+  // The moment of the other volumes has passed.
+  if (volumes[0].restore.from && errorCode(error) === 'COPY_MISSING')
+    return store(job, context, (current) => failFill(view, current, message, clock.wallMs()))
   const problem = { action: 'restore', nodeId, message, at: formatTime(clock.wallMs()) } as const
   return store(job, context, ([first]) =>
     failRestore(view, first!, problem, NODE_FAULTS.has(errorCode(error) ?? ''), clock.wallMs()),
@@ -129,7 +144,9 @@ async function downloadUnlessSpared(
   context: RestoreContext,
 ): Promise<Download | undefined> {
   const { view, clock } = context
-  const { spares } = volume.restore
+  const { spares, forCopy } = volume.restore
+  // A copy's former data must not go into the backups to make room.
+  if (forCopy) return download(volume, {}, context)
   try {
     return await download(volume, spares ? { spares } : { mayReplace: replaceable(view, volume) }, context)
   } catch (error) {
@@ -165,7 +182,7 @@ async function download(
   }
   const attempt = (more: { readonly isPartial?: true }): Promise<Download> =>
     new BackupCommands(commands, toNodeId, signal).download({ ...fields, ...more }, ({ bytes, percent }) =>
-      onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }),
+      onProgress({ Bytes: bytes, Percent: percent, ElapsedMs: clock.nowMs() - startMs }, id),
     )
   try {
     return await attempt({})
@@ -225,7 +242,7 @@ async function install(job: RestoreJob, generation: number, context: RestoreCont
   for (const volume of outerFirst(job.volumes)) {
     if (comesWithOuter(volume, job.volumes)) continue
     const lineage = await installOne(volume, stamp, context).catch(async (error: unknown) => {
-      if (errorCode(error) !== 'COPY_MISSING') throw error
+      if (errorCode(error) !== 'COPY_MISSING' || volume.restore.from) throw error
       await download(volume, volume.restore.replacedId ? { deletes: dataOf(volume) } : {}, context)
       return installOne(volume, stamp, context)
     })
@@ -256,7 +273,7 @@ async function installOne(
   const command = {
     kind: 'install',
     volume: { id: downloadId(id, restore), name: spec.Name, stamp },
-    generation: DOWNLOAD_GENERATION,
+    generation: restore.generation ?? DOWNLOAD_GENERATION,
     labels: spec.Labels,
     keepAs: replacedName(volume),
     replaces: replaced ? [replaced] : [],

@@ -2,6 +2,7 @@
 // restore may be on several nodes, and advance together: no task stops before all are downloaded, and no data is replaced before all tasks
 // have stopped.
 
+import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import type { Task } from '../../../api/objects.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
@@ -10,11 +11,11 @@ import { isRunningMigration } from '../../tasks/migrations.ts'
 import { isJob } from '../../tasks/service-settings.ts'
 import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../claims/binding.ts'
-import { nodeName } from '../records/volume-texts.ts'
+import { nodeName, toSecond } from '../records/volume-texts.ts'
 import { isLost, tasksUsing } from '../records/volume-users.ts'
 import { hasPlacedNamesake, isDispensable } from './found-files.ts'
 import { byUrgency, isMisplaced, isUnplaced, placeRestore } from './restore-places.ts'
-import { cancelRestore, isInstalling, isRestoring, type Restoring, resumed, unplaced } from './restores.ts'
+import { cancelRestore, failFill, isInstalling, isRestoring, type Restoring, resumed, unplaced } from './restores.ts'
 
 /** The transactions that advance all restores. Each changes other volumes. */
 export function advanceRestores(view: StoreView, context: ReconcileContext): readonly Transaction[] {
@@ -23,7 +24,11 @@ export function advanceRestores(view: StoreView, context: ReconcileContext): rea
   const stranded = all.filter((volume) => isInstalling(volume) && !view.get('node', volume.restore.toNodeId))
   const open = all.filter((volume) => !isInstalling(volume))
   const steps = [
-    ...stranded.map((volume) => [updated(unplaced(volume), {})]),
+    ...stranded.map((volume) =>
+      volume.restore.forCopy
+        ? failFill(view, [volume], `the node of ${volume.spec.Name} was removed`, context.nowMs)
+        : [updated(unplaced(volume), {})],
+    ),
     ...[...groupBy(open, ({ restore }) => restore.id).values()].map((members) => advance(view, members, context)),
   ].filter((transaction) => transaction.length > 0)
   if (steps.length > 0) return steps
@@ -41,6 +46,9 @@ function advance(view: StoreView, members: readonly Restoring[], { nowMs, random
   const found = members.filter((volume) => volume.restore.isForLoss && !isLost(view, volume))
   if (found.length > 0) return found.map((volume) => cancelRestore(volume, undefined, nowMs))
   const misplaced = members.filter((volume) => volume.restore.toNodeId !== '' && isMisplaced(view, volume))
+  // Only the request knows where a copy's services can run, because they may not exist yet.
+  const [lacking] = misplaced
+  if (lacking?.restore.forCopy) return failFill(view, members, misplacedText(view, lacking), nowMs)
   const isDownloaded = misplaced.length === 0 && members.every(({ restore }) => restore.reached)
   if (!isDownloaded)
     return members.flatMap((volume) =>
@@ -59,6 +67,11 @@ function advance(view: StoreView, members: readonly Restoring[], { nowMs, random
       }),
     )
   })
+}
+
+function misplacedText(view: StoreView, { spec, restore: { toNodeId } }: Restoring): string {
+  const fact = isDown(view.get('node', toNodeId)) ? 'is down' : `can no longer take ${spec.Name}`
+  return `node ${nodeName(view, toNodeId)} ${fact}`
 }
 
 /** The tasks that must end before the volume's data is replaced. Those of a node that is down cannot report their end. */
@@ -86,7 +99,8 @@ export function restoreText(view: StoreView, volume: Restoring): string {
     return place.kind === 'node' ? 'a node is being chosen' : `no node can take it yet (${place.reason})`
   }
   if (isDown(view.get('node', restore.toNodeId))) return `${node} is down`
-  if (!restore.reached) return `${node} downloads it`
+  if (!restore.reached)
+    return `${node} ${restore.from ? `copies it from node ${nodeName(view, restore.from.nodeId)}` : 'downloads it'}`
   if (isInstalling(volume))
     return `${node} ${restore.isInPlace ? 'downloads it in place of the data' : 'switches to it'}`
   const job = jobUsing(view, volume)
@@ -94,4 +108,9 @@ export function restoreText(view: StoreView, volume: Restoring): string {
   if (!move) return 'other volumes are not ready yet'
   if (tasksToStop(view, volume).length > 0) return 'its tasks are stopping'
   return `${node} ${restore.isInPlace ? 'has no room for both, and backs up the present data' : 'is about to switch to it'}`
+}
+
+/** Where the data comes from, such as "the backup of 2026-03-01T12:00:00Z". */
+export function originText({ from, takenAt }: VolumeRestore): string {
+  return from ? from.name : `the backup of ${toSecond(takenAt)}`
 }

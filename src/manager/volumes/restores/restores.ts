@@ -1,6 +1,7 @@
 // The transactions of a restore (api/volumes/restore.ts). The volume keeps its data until the phase `installing`, so after an abort its
 // tasks run on that data again.
 
+import { notingFillError } from './copy-fills.ts'
 import { posix } from 'node:path'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -83,6 +84,12 @@ export function cancelRestore(volume: Restoring, problem: VolumeProblem | undefi
   })
 }
 
+/** Ends the restore of a copy's volumes. The stack's record reports the failure. */
+export function failFill(view: StoreView, volumes: readonly Restoring[], message: string, nowMs: number): Transaction {
+  const noted = volumes.slice(0, 1).flatMap(({ restore }) => notingFillError(view, restore, message))
+  return [...volumes.map((volume) => cancelRestore(volume, undefined, nowMs)), ...noted]
+}
+
 /**
  * Stores why a step has failed. If a volume of the restore still has its data, the whole restore ends, and the services run on their data.
  * Otherwise they have nothing to run on, so the step is repeated.
@@ -98,6 +105,8 @@ export function failRestore(
   const restore = { ...failed.restore, failures: (failed.restore.failures ?? 0) + 1 }
   if (isInstalling(failed)) return [updated(failed, { restore, problem })]
   const members = restoredWith(view, failed)
+  // Each further attempt would pause a copy's source again.
+  if (restore.forCopy) return failFill(view, members, problem.message, nowMs)
   if (members.some((volume) => !isLost(view, volume)))
     return members.map((volume) => cancelRestore(volume, problem, nowMs))
   const again = { ...restore, reached: undefined, ...(needsOtherNode && { toNodeId: '' }) }
