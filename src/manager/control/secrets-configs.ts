@@ -7,6 +7,7 @@ import { validateConfigSpec, validateSecretSpec } from '../../api/validation/obj
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { validateLabelSize } from '../../api/validation/sizes.ts'
 import { formatTime } from '../../lib/time/clock.ts'
+import { checkCopyPayload } from '../specs/copy-payloads.ts'
 import { requireUnused } from '../specs/in-use.ts'
 import { checkCreatedPayload } from '../specs/route-contents.ts'
 import { find } from '../store/lookup.ts'
@@ -50,6 +51,7 @@ async function create(
     if (view.get(kind, object.id) !== undefined) return undefined
     if (view.byName(kind, name) !== undefined) throw managerRefusal('ALREADY_EXISTS', `${kind} ${name} already exists`)
     check(view, object)
+    checkCopyPayload(view, object)
     return [{ kind: 'create', object }]
   })
   return object.id
@@ -71,6 +73,7 @@ export async function updateLabels(
     validateLabelSize(spec.Labels, current.spec.Labels)
     if (version !== current.meta.version) throw outOfSequence()
     const object = { ...current, spec: { ...current.spec, Labels: spec.Labels ?? {} } }
+    checkCopyPayload(view, object, current)
     return [{ kind: 'update', object, expectedVersion: version }]
   })
 }
