@@ -4,8 +4,10 @@ import t from 'tap'
 import type { Task } from '../../src/api/objects.ts'
 import { keptLogSettings } from '../../src/api/settings/cluster-settings.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import { replicatedSpec } from '../manager/support/small-cluster.ts'
 import { logLine } from '../sim/machine/simulated-logs.ts'
+import { aCopy } from '../support/a-copy.ts'
 import { ask } from '../support/api-client.ts'
 import { aSecret, aTask } from '../support/objects.ts'
 import { ServedCluster } from '../support/served-cluster.ts'
@@ -138,6 +140,14 @@ t.test('a node that is down is named, and the other logs arrive', async (t) => {
   t.match(await logs('gone'), { exitCode: 0, stdout: /farewell/, stderr })
   t.match((await logs('never')).stderr, 'no such task or service: never; kept logs are missing from n2')
   await cluster.bringBack('n2')
+})
+
+t.test("down --volumes deletes the logs of a copy's removed services, and no others", async (t) => {
+  await lives(forgotten('s', 'staging_db', 'staging', { nodeId: 'n2' }), { 1: 'a row of production' })
+  await cluster.write(storingCopy(cluster.store, 'staging', aCopy(), 'mark', 0))
+  t.same(await texts('staging_db'), ['a row of production'])
+  t.match(await served.swarmctl(['down', '-p', 'staging', '--volumes']), { exitCode: 0 })
+  t.same([await texts('staging_db'), await texts('gone')], [[''], ['farewell']])
 })
 
 t.test('prune-logs deletes on all nodes, also what a running task has written so far', async (t) => {

@@ -6,6 +6,7 @@ import type { Snapshot } from '../../src/api/backups/snapshot-tags.ts'
 import type { Repository } from '../../src/api/objects.ts'
 import { ADMIN } from '../../src/api/rbac/rights.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
+import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { formatTime } from '../../src/lib/time/clock.ts'
 import type { StateSnapshot } from '../../src/manager/backups/last-states.ts'
 import { recoveredState } from '../../src/manager/backups/recovered-state.ts'
@@ -13,9 +14,11 @@ import { requireRepository } from '../../src/manager/backups/repository.ts'
 import { unplacedServices } from '../../src/manager/backups/unplaced-services.ts'
 import { imageSources } from '../../src/manager/dispatcher/image-sources.ts'
 import { updatedService } from '../../src/manager/specs/service-changes.ts'
+import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { backupWay } from '../../src/manager/volumes/advice/ways-back.ts'
 import { lineageOf } from '../../src/manager/volumes/records/volume-users.ts'
+import { aCopy } from '../support/a-copy.ts'
 import { aRepository } from '../support/objects.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
 import { DATA, labelled, places, random, record, report, spec, waitText } from './support/volume-cluster.ts'
@@ -255,3 +258,22 @@ t.test('the history has what the original stored before the recovery, but nothin
   const isOwn = (writer: string, timeMs: number): boolean => isOwnSnapshot({ writer, timeMs }, recovery, 'cluster')
   t.same([isOwn('cluster', 5_000), isOwn('cluster', 5_001), isOwn(recovery?.writer ?? '', 9_000)], [true, false, true])
 })
+
+t.test(
+  'a copy comes back with its mark, but without services and volumes, and counts as lacking its data',
+  async (t) => {
+    const before = await original()
+    const Labels = { [STACK_LABEL]: 'staging' }
+    await before.write(storingCopy(before.store, 'staging', aCopy(), 'mark', 0))
+    await before.create('db', spec([DATA], 1, Labels))
+    await before.untilRunning('db', 1)
+    await report(before, 'n1', {})
+    const c = await recover(before)
+    t.same([c.store.list('service'), c.store.list('volume')], [[], []])
+    t.match(c.store.byName('stack', 'staging')?.copy, {
+      AllowsOutside: false,
+      Fill: { State: 'failed', HasData: false },
+    })
+    t.match(noticesOf(c), /^staging is a copy, and is not recovered: deploy it with `--data-from shop` again[^\n]*$/)
+  },
+)

@@ -11,6 +11,8 @@ export interface JobJson {
   /** when the next run is due; absent while the job is paused */
   readonly Next?: string | undefined
   readonly PausedBy?: string | undefined
+  /** Set if the schedule is paused because the job's stack is a copy: the name of its source. */
+  readonly CopyOf?: string | undefined
   /** The job's runs, newest first. In a list of jobs, only the most recently started run is included. */
   readonly Runs: readonly RunJson[]
 }

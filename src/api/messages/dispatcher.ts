@@ -321,8 +321,8 @@ export const DETAILS_FRAME: Uint8Array = new Uint8Array(8)
 export type KeptLogsRequest =
   /** Reads the kept logs that match the query. KEPT_STREAM describes the metadata frames in the answer. */
   | { readonly kind: 'kept-logs'; readonly query: KeptQuery; readonly options: LogOptions }
-  /** answered with the number of deleted logs, as text */
-  | { readonly kind: 'delete-logs'; readonly serviceName: string }
+  /** Answered with the number of deleted logs, as text. `stack` means all services of that stack; a node of 0.9.0 ignores it. */
+  | { readonly kind: 'delete-logs'; readonly serviceName: string; readonly stack?: string }
 
 export type StreamRequest =
   | KeptLogsRequest

@@ -11,6 +11,7 @@ import { type Flags, formatFlag, quietFlag, switchType } from '../line/flags.ts'
 import { PROGRAM } from '../line/program.ts'
 import { printListing, row } from '../output/listing.ts'
 import { followRun, jobPath, printKeptOutput, printOutput, readJob } from './job-output.ts'
+import { pauseText } from './pause-text.ts'
 import { removeEach } from './shared.ts'
 
 async function list(context: Context, flags: Flags): Promise<void> {
@@ -19,13 +20,13 @@ async function list(context: Context, flags: Flags): Promise<void> {
   const between = (fromMs: number, toMs: number): string => humanDuration(toMs - fromMs).toLowerCase()
   const rows = jobs
     .sort((a, b) => compareNatural(a.Name, b.Name))
-    .map(({ ID, Name, Schedule = '', TimeZone = '', Next, PausedBy, Runs: [last] }) =>
+    .map(({ ID, Name, Schedule = '', TimeZone = '', Next, PausedBy, CopyOf, Runs: [last] }) =>
       row('*job.jobContext', {
         ID,
         Name,
         Schedule,
         Zone: TimeZone,
-        Next: PausedBy === undefined ? (Next ? `in ${between(nowMs, parseTime(Next))}` : '') : `paused by ${PausedBy}`,
+        Next: Next ? `in ${between(nowMs, parseTime(Next))}` : pauseText({ PausedBy, CopyOf }),
         NextAt: toSeconds(Next),
         Last: last?.Started ? `${between(parseTime(last.Started), nowMs)} ago` : '',
         State: last?.State ?? '',

@@ -11,6 +11,7 @@ import { networkCheckRoutes } from './cluster/networks/network-check-routes.ts'
 import { networkRoutes } from './cluster/networks/network-routes.ts'
 import { auditRoutes } from './cluster/rbac/audit-routes.ts'
 import { accessRoutes, exceptionRoutes, userRoutes } from './cluster/rbac/rbac-routes.ts'
+import { existingCopyRoutes } from './cluster/services/existing-copy-routes.ts'
 import { forwardRoutes } from './cluster/services/forward-routes.ts'
 import { guardRoutes } from './cluster/services/guard-routes.ts'
 import { httpRoutes } from './cluster/services/http-routes.ts'
@@ -70,6 +71,7 @@ export function apiRoutes(
     ...exceptionRoutes(server),
     ...movedInRoutes(server),
     ...guardRoutes(server),
+    ...existingCopyRoutes(server),
     ...stackVolumeRoutes(server),
     ...volumeRoutes(server),
     ...volumeArchiveRoutes(server),

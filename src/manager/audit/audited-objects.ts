@@ -191,7 +191,7 @@ type Values = Readonly<Record<string, string>>
  */
 function newValues(before: StoreObject | undefined, after: StoreObject | undefined): Values | undefined {
   const kind = (after ?? before)?.kind
-  if (kind === 'stack') return exceptionValues(flagsOf(before), flagsOf(after))
+  if (kind === 'stack') return { ...exceptionValues(flagsOf(before), flagsOf(after)), ...promotion(before, after) }
   if (!after || (!before && kind !== 'user' && !(after.kind === 'volume' && after.restore))) return undefined
   const old = before ? listed(before) : {}
   const changed = Object.entries(listed(after)).filter(([name, value]) => value !== old[name])
@@ -220,6 +220,12 @@ function exceptionValues(before: readonly string[], after: readonly string[]): V
   const allow = after.filter((flag) => !before.includes(flag)).join(' ')
   const disallow = before.filter((flag) => !after.includes(flag)).join(' ')
   return { ...(allow && { allow }), ...(disallow && { disallow }) }
+}
+
+/** `down --volumes` removes the mark too, but only from a copy without data. */
+function promotion(before: StoreObject | undefined, after: StoreObject | undefined): Values {
+  const [was, is] = [before, after].map((object) => (object?.kind === 'stack' ? object.copy : undefined))
+  return was?.Fill.HasData && !is ? { promote: `(a copy of ${was.Source})` } : {}
 }
 
 function flagsOf(object: StoreObject | undefined): readonly string[] {

@@ -10,6 +10,7 @@ import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
 import type { Labels } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
+import { copyOwning } from '../tasks/copy-volumes.ts'
 import { deviceOf, isBackedUpFolder } from '../tasks/default-folders.ts'
 import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
 import { isForeignFolder } from '../tasks/stored-folders.ts'
@@ -18,7 +19,7 @@ import { hasNoData, lookOf } from './default-looks.ts'
 
 export type Coverage =
   | { readonly kind: 'due' }
-  /** It has opted out, is kept data, lies in a folder that is stored, is a folder without data or services, or has never existed. */
+  /** It has opted out, is kept data or a copy's, lies in a folder that is stored, is a folder without data or services, or has never existed. */
   | { readonly kind: 'ignored' }
   /** swarmd cannot read it at one moment. */
   | { readonly kind: 'uncovered'; readonly reason: string }
@@ -67,7 +68,7 @@ function isWanted(view: StoreView, volume: Volume): boolean {
   const { presence, slots } = volume
   // A volume that was removed after its service is no loss.
   const isRemoved = presence === 'missing' && !slots.some(({ service }) => view.byName('service', service))
-  if (isRemoved || isKept(volume)) return false
+  if (isRemoved || isKept(volume) || copyOwning(view, volume)) return false
   return labelsInEffect(view, volume).some((labels) => settingValue(BACKUPS.includesVolume, labels))
 }
 

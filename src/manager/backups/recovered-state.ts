@@ -12,10 +12,13 @@ import { groupBy } from '../../lib/collections/group-by.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { copyOwning } from '../tasks/copy-volumes.ts'
+import { copyByLabels } from '../tasks/stack-copies.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import { outerFolder } from '../volumes/restores/folder-targets.ts'
 import { isRestoring } from '../volumes/restores/restores.ts'
 import type { StateSnapshot } from './last-states.ts'
+import { recoveredStack } from './recovered-copies.ts'
 import { recoveredService } from './recovered-services.ts'
 import { recoveredVolume } from './recovered-volumes.ts'
 import { recoveryNotes } from './recovery-notes.ts'
@@ -41,7 +44,14 @@ export interface RecoveryOptions {
 const MAX_NOTICES = 100
 const OTHER_WRITER_COUNTS_MS = 7 * 24 * 3_600_000
 /** Kinds that are not taken over as they are. No node is, so the certificate of an old machine that returns is refused. */
-const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set(['node', 'service', 'task', 'volume', 'repository'])
+const REWRITTEN: ReadonlySet<StoreObject['kind']> = new Set([
+  'node',
+  'service',
+  'task',
+  'volume',
+  'stack',
+  'repository',
+])
 
 export function recoveredState(view: StoreView, options: RecoveryOptions): BackupState {
   const { snapshot, listed, access, keys, damage, isRehearsal, wallMs, random } = options
@@ -50,12 +60,19 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
     (one) => one.clusterId === snapshot.clusterId && isOwnSnapshot(one, repository.recovery, snapshot.clusterId),
   )
   const snapshots = new Map(own.map((one) => [one.id, one]))
-  const volumes = view.list('volume').map((volume) => recoveredVolume(view, volume, { snapshots, wallMs, random }))
-  const services = view.list('service').map((service) => recoveredService(view, service, isRehearsal))
+  const stacks = view.list('stack').map(recoveredStack)
+  const volumes = view
+    .list('volume')
+    .filter((volume) => !copyOwning(view, volume) && !volume.restore?.forCopy)
+    .map((volume) => recoveredVolume(view, volume, { snapshots, wallMs, random }))
+  const services = view
+    .list('service')
+    .filter(({ spec }) => !copyByLabels(view, spec.Labels))
+    .map((service) => recoveredService(view, service, isRehearsal))
   const notices = [
     ...repositoryNotices(repository, options),
     ...recoveryNotes(view).flatMap(({ text, isWarning }) => (isWarning ? text : [])),
-    ...[...volumes, ...services].flatMap((one) => one.notices),
+    ...[...volumes, ...services, ...stacks].flatMap((one) => one.notices),
   ]
   const more = notices.length > MAX_NOTICES ? [`${notices.length - MAX_NOTICES} more: see \`swarmctl status\`.`] : []
   const uses = usedImages(view)
@@ -80,6 +97,7 @@ export function recoveredState(view: StoreView, options: RecoveryOptions): Backu
     index: view.index,
     objects: [
       ...allObjects(view).filter(({ kind }) => !REWRITTEN.has(kind)),
+      ...stacks.map(({ stack }) => stack),
       ...services.flatMap(({ objects }) => objects),
       ...withJointRestores(volumes.flatMap(({ volume }) => volume ?? [])),
       {

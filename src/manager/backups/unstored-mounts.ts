@@ -12,6 +12,7 @@ import type { StoreView } from '../store/types.ts'
 import { slotOf } from '../tasks/mount-settings.ts'
 import { isJob } from '../tasks/service-settings.ts'
 import { mayRun } from '../tasks/slots.ts'
+import { copyByLabels } from '../tasks/stack-copies.ts'
 import { isUnnamed } from './anonymous-volumes.ts'
 import { foldersContaining } from './coverage.ts'
 import { hasNoData } from './default-looks.ts'
@@ -26,7 +27,7 @@ export interface UnstoredMount {
 }
 
 /**
- * The mounts of the services in the view. One that several tasks have appears several times.
+ * The mounts of the services in the view, but for those of copies. One that several tasks have appears several times.
  * @param found the anonymous volumes with data; by default those of the last run
  */
 export function unstoredMounts(
@@ -50,7 +51,7 @@ export function unstoredMounts(
     if (!service || !isUnnamed(service.spec, path)) return []
     return { kind: 'anonymous' as const, service, nodeId, name: `${service.spec.Name}:${path}` }
   })
-  return [...ofSpecs, ...anonymous]
+  return [...ofSpecs, ...anonymous].filter(({ service }) => !copyByLabels(view, service.spec.Labels))
 }
 
 function lacksBackup(view: StoreView, nodeId: string, path: string): boolean {

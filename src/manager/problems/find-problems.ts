@@ -12,6 +12,7 @@ import { userCertificateProblems, webCertificateProblems } from './certificates.
 import { channelProblems } from './channels.ts'
 import { closedPortProblem } from './closed-ports.ts'
 import { composeWriterProblems } from './compose-writers.ts'
+import { copyHints, copyProblems } from './copies.ts'
 import { emptyReplicaHints } from './empty-replica-hints.ts'
 import { encryptionHints, encryptionProblems } from './encryption.ts'
 import { externalHints } from './external-hints.ts'
@@ -83,6 +84,7 @@ export function* clusterStatus(view: StoreView, facts: ProblemFacts, stacks?: re
               ...snapHints(view),
             ]),
         ...backupHints(view, stacks),
+        ...copyHints(view, stacks),
         ...taskHints(view, counts, nowMs),
         ...moveHints(view, counts, nowMs),
         ...(yield* spreadHints(view, whole, nowMs)),
@@ -206,6 +208,7 @@ function problemsOf(
     ...ofReplicas,
     ...ofPorts,
     ...ofJobs,
+    ...copyProblems(view),
     ...releaseProblems(view, nowMs),
     ...ofUpdates,
     ...problemsOfVolumes(view, nowMs),

@@ -15,7 +15,7 @@ import { CodedError } from '../../lib/errors.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
 import { servicesRoutingWith } from '../http/route-objects.ts'
 import type { Change, StoreView } from '../store/types.ts'
-import { authorizeCopy, changesOnlyCopy } from './authorize-copy.ts'
+import { authorizeCopy, changesOnlyCopy, endedCopyOf } from './authorize-copy.ts'
 import { authorizeRestore, changesOnlyRestore } from './authorize-restore.ts'
 import { requireAction } from './require-action.ts'
 import { lostHostViolation } from './rules/external-rules.ts'
@@ -64,7 +64,9 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
       const volume = change.object.kind === 'volume' ? change.object : undefined
       if (volume && changesOnlyRestore(volume, view.get('volume', volume.id))) {
         requireAction(asker.caller, asker.rights, 'deploy')
-        return authorizeRestore(view, asker.rights, volume, change.kind === 'create')
+        const stopped = volume.restore ? undefined : view.get('volume', volume.id)
+        const copy = stopped && endedCopyOf(view, asker.rights, stopped)
+        return copy ?? authorizeRestore(view, asker.rights, volume, change.kind === 'create')
       }
       const object = ofStackKind(change.object)
       const stored = change.kind === 'update' ? view.get(object.kind, object.id) : undefined
@@ -79,6 +81,8 @@ export function authorizeChange(view: StoreView, asker: Asker, change: Change): 
         return stored.stack
       }
       if (stored.kind === 'stack') return authorizeRecord(view, asker, undefined, stored)
+      const copy = stored.kind === 'volume' ? endedCopyOf(view, asker.rights, stored) : undefined
+      if (copy !== undefined) return copy
       const object = ofStackKind(stored)
       authorizeRemoval(view, asker, object)
       return stackIn(object.spec)

@@ -1,11 +1,11 @@
-// The only change of a stack's record that a deployer may make: to its mark as a copy (api/stacks/stack-copy.ts). Pure.
+// What a deployer may do with a copy (api/stacks/stack-copy.ts): change the mark in its stack's record, and delete its data. Pure.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Stack } from '../../api/objects.ts'
-import { type Rights, sees } from '../../api/rbac/rights.ts'
+import type { Stack, Volume } from '../../api/objects.ts'
+import { may, type Rights, sees } from '../../api/rbac/rights.ts'
 import type { StackCopy } from '../../api/stacks/stack-copy.ts'
 import type { StoreView } from '../store/types.ts'
-import { volumesOfCopy } from '../tasks/copy-volumes.ts'
+import { goesWithCopy, volumesOfCopy } from '../tasks/copy-volumes.ts'
 import { forbidden } from './rules/violation.ts'
 
 /** Either record is undefined if the change creates or removes it. */
@@ -29,6 +29,13 @@ export function authorizeCopy(view: StoreView, rights: Rights, stack: string, ne
   const hidden = neededSources(view, stack, next).find((source) => !sees(rights, source))
   if (hidden !== undefined)
     throw forbidden(object, { rule: 'stack', does: `is a copy of ${hidden}, which is none of your stacks`, advice })
+}
+
+/** The copy whose deployers may stop the volume's restore and remove its record, because its services are gone; undefined if there is none. */
+export function endedCopyOf(view: StoreView, rights: Rights, volume: Volume): string | undefined {
+  const stack = goesWithCopy(view, volume) ?? volume.restore?.forCopy
+  const isEnded = stack !== undefined && view.servicesOfStack(stack).length === 0
+  return isEnded && may(rights, 'deploy') && sees(rights, stack) ? stack : undefined
 }
 
 function neededSources(view: StoreView, stack: string, next: StackCopy | undefined): readonly string[] {

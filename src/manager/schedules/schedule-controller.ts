@@ -20,6 +20,7 @@ import { type StoreEvent, type StoreView, type Transaction, updateTo } from '../
 import { asJob, openRun } from '../tasks/job-runs.ts'
 import { silentJobExtraMs } from '../tasks/silent-job.ts'
 import { hasEnded, isLive, mayRun } from '../tasks/slots.ts'
+import { copyByLabels } from '../tasks/stack-copies.ts'
 import { waitsForVolume } from '../volumes/moves/gathering.ts'
 import { excludedData } from '../volumes/placement/excluded-data.ts'
 import { deployedRun, hasWorkingTask, runResult, silenceEndMs, tasksOfIteration } from './run-result.ts'
@@ -135,6 +136,7 @@ function decided(view: StoreView, service: Service, schedule: Schedule | undefin
   if (isRehearsal(view) && service.schedule.pausedBy === undefined)
     return withState(service, { pausedBy: 'the rehearsal' })
   const evaluated = withRunEvaluated(view, withDeployedRun(view, withKey(view, service, schedule, nowMs), nowMs), times)
+  if (copyByLabels(view, service.spec.Labels)) return evaluated
   const isBusy = hasWorkingTask(view, service) || silenceEndMs(view, service, nowMs) !== undefined
   return settleDueTimes(evaluated, schedule, { nowMs, isBusy })
 }

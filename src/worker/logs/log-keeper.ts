@@ -179,6 +179,17 @@ export class LogKeeper {
     return count
   }
 
+  /** `delete` for each service of which the node has a log from this stack. */
+  async deleteStack(stack: string): Promise<number> {
+    const { safeguards, clock } = this.#options
+    await sleep(clock, READER_WAIT_MS, this.#loaded.signal)
+    const known = [...this.store.logs.values(), ...this.#entries.values()].flatMap(({ origin }) => origin ?? [])
+    const own = [...known, ...(await safeguards.retained())].filter((origin) => origin.stack === stack)
+    let count = 0
+    for (const name of new Set(own.map(({ serviceName }) => serviceName))) count += await this.delete(name)
+    return count
+  }
+
   #gone(entry: Entry): void {
     const isOver = entry.copied.signal.aborted || entry.container?.state === 'created'
     entry.container = undefined

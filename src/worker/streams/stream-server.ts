@@ -115,7 +115,9 @@ export async function* streamSource(
       return yield* keptLogStream(logs, search, request, signal)
     case 'delete-logs':
       if (!logs) break
-      yield Buffer.from(String(await logs.delete(request.serviceName)))
+      yield Buffer.from(
+        String(await (request.stack ? logs.deleteStack(request.stack) : logs.delete(request.serviceName))),
+      )
       return
     case 'access-log': {
       const { taskId, query } = request

@@ -148,6 +148,7 @@ function isExplained(store: StoreView, { Kind, Object: { Type, ID } }: ProblemJs
     return store.tasksOfNode(ID).some(({ status }) => status.container?.ExitCode === CHILD_KILLED)
   // A record stays behind when a machine never learns that its join was granted.
   if (Type === 'node') return store.get('node', ID)?.description.Hostname === undefined
+  if (Type === 'stack' && Kind === 'volume') return store.byName('stack', ID)?.copy?.Fill.HasData === false
   if (Type === 'stack') return store.releasesOf(ID).at(-1)?.state === 'failed'
   if (Type === 'volume') {
     const { problem, rivals, presence, copies } = store.get('volume', ID)!

@@ -7,6 +7,7 @@ import { tagsOf } from '../../../src/api/backups/snapshot-tags.ts'
 import { STATE_FILE } from '../../../src/api/backups/state-keys.ts'
 import type { BackupState } from '../../../src/api/kinds/backup-archive.ts'
 import { BACKUPS } from '../../../src/api/settings/backups.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import type { SeededRandom } from '../../../src/lib/random.ts'
 import { formatTime, parseTime } from '../../../src/lib/time/clock.ts'
 import { lastStates } from '../../../src/manager/backups/last-states.ts'
@@ -16,9 +17,12 @@ import { changePassword } from '../../../src/manager/control/backups/change-pass
 import { restoreVolumes, stopRestore } from '../../../src/manager/control/backups/restore.ts'
 import { requestRun } from '../../../src/manager/control/backups/runs.ts'
 import { setRepository } from '../../../src/manager/control/backups/set-repository.ts'
+import { createService } from '../../../src/manager/control/services/services.ts'
 import { proposeCurrent } from '../../../src/manager/store/propose-current.ts'
+import { storingCopy } from '../../../src/manager/store/stack-record.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import { type StoreView, updateTo } from '../../../src/manager/store/types.ts'
+import { aCopy } from '../../support/a-copy.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { sealedWith } from '../machine/simulated-repository.ts'
 import type { Formation } from '../users/cluster-formation.ts'
@@ -32,6 +36,7 @@ const FAULT_MS = 15_000
 const ASK_EVERY_MS = 20_000
 export const ACCESS = { address: '/mnt/backups', environment: {} }
 const REPAIR = { forgets: false }
+const COPY = 'drill'
 const FIRST_PASSWORD = 'secret'
 /** well-formed; the simulator does not encrypt */
 export const keysFor = (password: string) => ({
@@ -74,6 +79,7 @@ export class BackupOperator {
     if (!view) return
     const drawn = this.#random.float()
     if (!repositoryOf(view) || drawn < 0.02) this.#give(this.#init())
+    else if (drawn < 0.05 && !view.byName('stack', COPY)) this.#give(this.#createCopy())
     else if (drawn < 0.3 || (drawn < 0.65 && this.#isCalm()))
       this.#give(this.#commands.command('backup run', '', requestRun))
     else if (drawn < 0.65) this.#restore(view)
@@ -82,6 +88,19 @@ export class BackupOperator {
     else if (drawn < 0.9)
       this.#give(this.#commands.command('backup repair', '', (context) => requestRun(context, REPAIR)))
     else this.#disturb()
+  }
+
+  /** A stack with the mark of a copy, and with a volume that no run may store. */
+  #createCopy(): Operation {
+    const Labels = { [STACK_LABEL]: COPY }
+    const Mounts = [{ Type: 'volume', Source: `${COPY}_data`, Target: '/data', VolumeOptions: { Labels } } as const]
+    const spec = { Name: `${COPY}_db`, Labels, TaskTemplate: { ContainerSpec: { Image: 'good:0', Mounts } } }
+    return this.#commands.command('up --data-from', COPY, async (context) => {
+      const { random, clock } = context
+      await proposeCurrent(context, (view) => storingCopy(view, COPY, aCopy(), random.id(), clock.wallMs()))
+      await createService(context, spec, '')
+      this.#cluster.mark('backups: a copy has a volume')
+    })
   }
 
   /** The state with which `backup recover` begins; undefined if the repository has none. */

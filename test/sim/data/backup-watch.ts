@@ -1,7 +1,7 @@
 // What backups promise. A restored volume has exactly the data of the snapshot that was asked for, the volumes of one task are of one
 // moment, and after `backup recover` no task starts without its stored data. Pruning takes no snapshot that is foreign, recent, the last of
 // its volume, in use, or part of a state that stays, and no live lock is removed. A marked snapshot is never a volume's last one,
-// and is never restored, since the operator names none. A key goes only when another one opens a state.
+// and is never restored, since the operator names none. A key goes only when another one opens a state. No volume of a copy gets a snapshot.
 
 import { parseSnapshot, type Snapshot } from '../../../src/api/backups/snapshot-tags.ts'
 import { IDENTITY_FILE } from '../../../src/api/backups/state-keys.ts'
@@ -9,6 +9,7 @@ import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task, Volume } from '../../../src/api/objects.ts'
 import { downloadId } from '../../../src/api/volumes/restore.ts'
 import type { StoreEvent, StoreView } from '../../../src/manager/store/types.ts'
+import { copyByLabels } from '../../../src/manager/tasks/stack-copies.ts'
 import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { type Content, sealedWith } from '../machine/simulated-repository.ts'
@@ -90,6 +91,10 @@ export class BackupWatch {
   #observe({ old, new: next }: StoreEvent, view: StoreView): void {
     if (next?.kind !== 'volume') return
     this.#note(next)
+    const before = old?.kind === 'volume' ? old.backup?.stored?.snapshotId : undefined
+    const isStored = next.backup?.stored !== undefined && next.backup.stored.snapshotId !== before
+    if (isStored && copyByLabels(view, next.spec.Labels))
+      throw broken(`${next.spec.Name} is a copy's, and has a snapshot`)
     if (old?.kind !== 'volume' || !old.restore || next.restore || next.restored?.id !== old.restore.id) return
     const download = this.#downloads.get(downloadId(old.id, old.restore))
     const machine = this.#cluster.machineOf(next.nodeId)

@@ -7,6 +7,7 @@ import type { JobRun } from '../../../src/api/cron/records.ts'
 import { allObjects } from '../../../src/api/kinds/kinds.ts'
 import type { Service, StoreObject, Task } from '../../../src/api/objects.ts'
 import { isTerminal, type ServiceSpec, type TaskState } from '../../../src/api/spec.ts'
+import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { Scope } from '../../../src/lib/async/scope.ts'
 import { CodedError, errorCode } from '../../../src/lib/errors.ts'
 import { silentLog } from '../../../src/lib/log.ts'
@@ -25,9 +26,11 @@ import { TaskReaper } from '../../../src/manager/orchestrator/task-reaper.ts'
 import { jobProblem } from '../../../src/manager/problems/jobs.ts'
 import { Scheduler } from '../../../src/manager/scheduler/scheduler.ts'
 import { ScheduleController } from '../../../src/manager/schedules/schedule-controller.ts'
+import { storingCopy } from '../../../src/manager/store/stack-record.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
 import { VOLUME_TIES } from '../../../src/manager/volumes/volume-ties.ts'
+import { aCopy } from '../../support/a-copy.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { VirtualClock } from '../world/virtual-clock.ts'
@@ -54,6 +57,7 @@ interface Backup {
 }
 
 const LABEL = 'io.swarmctl.schedule'
+const OF_COPY = 'preview_job'
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
@@ -106,6 +110,7 @@ class ScheduleSimulation {
     })
     await this.#elect()
     for (let at = 0; at <= this.#options.seed % 4; at++) await this.#create(`job${at}`)
+    if (this.#options.seed % 3 === 0) await this.#createCopy()
     while (clock.nowMs() < YEAR_MS && !this.#failure) {
       await clock.advance(MINUTE_MS + this.#random.float() * 4 * DAY_MS)
       await this.#operate(this.#pick([...this.#checkers.keys()]))
@@ -209,6 +214,22 @@ class ScheduleSimulation {
     checker.restart(this.#expected(plan, zone), false, this.#now())
   }
 
+  /** A job in a stack that is a copy. It has no checker, because it must never run. */
+  async #createCopy(): Promise<void> {
+    const Labels = { [STACK_LABEL]: 'preview', [LABEL]: '0 3 * * *' }
+    const spec = {
+      Name: OF_COPY,
+      Labels,
+      Mode: { ReplicatedJob: {} },
+      TaskTemplate: { ContainerSpec: { Image: 'job' } },
+    }
+    await this.#request(({ view, proposer, objectId, clock }) =>
+      proposer.propose(storingCopy(view, 'preview', aCopy(), objectId, clock.wallMs())),
+    )
+    await this.#request((context) => createService(context, spec, ''))
+    this.#mark('a copy has a schedule', OF_COPY)
+  }
+
   #deploy(service: string, labels: Readonly<Record<string, string>>): Promise<unknown> {
     const { spec, meta } = this.#job(service)
     this.#trace(`${service} gets ${JSON.stringify(labels)}`)
@@ -289,7 +310,11 @@ class ScheduleSimulation {
   }
 
   #observe({ old, new: next }: StoreEvent): void {
-    if (next?.kind === 'task') {
+    if (next?.kind === 'service' && next.spec.Name === OF_COPY) {
+      if (next.runs?.history.length) throw new ClusterViolation('only due times run', "a copy's schedule has a run")
+      return
+    }
+    if (next?.kind === 'task' && next.serviceName !== OF_COPY) {
       this.#checkers.get(next.serviceName)!.onActivity(this.#clock.wallMs())
       const differs = ({ jobIteration, specVersion }: Task): boolean =>
         jobIteration === next.jobIteration && specVersion !== next.specVersion

@@ -1,5 +1,6 @@
 // The tables of `service ls` and `service ps`.
 
+import type { JobJson } from '../../../api/cron/json.ts'
 import { addressAndPort, addressesOfOpenPort } from '../../../api/networks/publish-addresses.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
@@ -11,6 +12,7 @@ import type { ApiClient } from '../../docker/client.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf, type Filters, type Flags, filterFlag, formatFlag, quietFlag } from '../../line/flags.ts'
 import { printListing, row } from '../../output/listing.ts'
+import { pauseText } from '../pause-text.ts'
 import { lastTaskNote } from './last-tasks.ts'
 
 export const serviceListCommand: Command = {
@@ -45,8 +47,15 @@ export async function printServices(
   const services = quiet ? [...listed] : await withStatus(client, listed)
   services.sort((a, b) => compareNatural(a.Spec.Name ?? '', b.Spec.Name ?? ''))
   const chosen = format || (quiet ? '' : (context.config.servicesFormat ?? ''))
-  // Scripts compare the two counts, so only the default table names an outside host.
-  const outside = !quiet && ['', 'table'].includes(chosen) ? services.filter(({ External }) => External) : []
+  // Scripts compare the two counts, so only the default table names an outside host, or the pause of a copy's schedule.
+  const noted = !quiet && ['', 'table'].includes(chosen) ? services : []
+  const outside = noted.filter(({ External }) => External)
+  const hasSchedules = noted.some(({ JobStatus }) => JobStatus?.Scheduled)
+  const jobs = hasSchedules ? await client.json<JobJson[]>('GET', '/swarmd/jobs') : []
+  const pauseNote = (service: ServiceJson): string => {
+    const job = jobs.find(({ ID, CopyOf }) => ID === service.ID && CopyOf !== undefined)
+    return job ? ` (${pauseText(job)})` : ''
+  }
   const filters = { service: anyOf(outside.map(({ ID }) => ID)) }
   const tasks = outside.length > 0 ? await client.json<TaskJson[]>('GET', '/tasks', { filters }) : []
   const hostNote = (service: ServiceJson): string =>
@@ -63,7 +72,7 @@ export async function printServices(
         ID: service.ID.slice(0, 12),
         Name: service.Spec.Name ?? '',
         Mode: modeName(service),
-        Replicas: replicas(service) + hostNote(service),
+        Replicas: replicas(service) + hostNote(service) + pauseNote(service),
         Image: displayImage(service.Spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
         Ports: ingressPorts(service.Endpoint?.Ports ?? [], service.Spec),
       }),

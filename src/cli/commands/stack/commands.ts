@@ -18,6 +18,7 @@ import { composeFlags, readCompose } from './compose-input.ts'
 import { deployStack, showPlan } from './deploy.ts'
 import { exceptionCommands } from './exceptions.ts'
 import { listStackServices, listStacks, listStackTasks } from './listings.ts'
+import { promoteCommand } from './promote.ts'
 import { diffReleases, inspectRelease, listHistory, rollBackStack } from './release/history.ts'
 import { detachFlag, leaveVolumeFlag, messageFlag, timeoutFlag } from './release/release-flags.ts'
 import { removeStacks } from './remove.ts'
@@ -113,6 +114,7 @@ const releaseCommands: readonly Command[] = [
 export const stackCommands: readonly Command[] = [
   ...exceptionCommands,
   ...releaseCommands,
+  promoteCommand,
   {
     name: 'config',
     usage: '[OPTIONS]',

@@ -8,12 +8,15 @@ import { sleep } from '../../../lib/time/clock.ts'
 import type { Context } from '../../command.ts'
 import { type ApiClient, DaemonError, restrictedRole } from '../../docker/client.ts'
 import { readMovedIn } from '../../docker/moved-in.ts'
+import { readCopy } from '../../docker/stack-copy.ts'
 import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
+import { INTERRUPTED_EXIT_CODE } from '../../line/interruption.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { ProgressDisplay } from '../../output/progress-display.ts'
 import { waitForStop } from '../wait-for-stop.ts'
 import { StackReleases } from './release/stack-releases.ts'
+import { removeCopyData } from './remove-copy.ts'
 import { noteStillStopping, removeInOrder } from './remove-in-order.ts'
 import { requireVisible } from './require-visible.ts'
 import {
@@ -40,10 +43,16 @@ export async function removeStacks(context: Context, flags: Flags, stacks: reado
     throw new CliError('--volumes cannot be combined with --detach, because the tasks must end first')
   }
   const client = await context.client()
-  if (flags.on('volumes') && (await restrictedRole(client)))
+  const copies = new Set<string>()
+  for (const stack of flags.on('volumes') ? stacks : []) if (await readCopy(client, stack)) copies.add(stack)
+  if (flags.on('volumes') && !stacks.every((stack) => copies.has(stack)) && (await restrictedRole(client)))
     throw new CliError('only an admin may remove volumes, so nothing is removed: leave out --volumes')
   const errors: string[] = []
   for (const stack of stacks) {
+    if (copies.has(stack)) {
+      if (!(await removeCopy(context, client, stack, 'at once'))) errors.push(failureText(stack))
+      continue
+    }
     const isComplete = await removeStack(context, client, stack, flags.on('detach') ? 'detached' : 'at once')
     const isEmpty = !flags.on('volumes') || (await removeVolumes(context, client, stack))
     if (!isComplete || !isEmpty) errors.push(failureText(stack))
@@ -56,6 +65,22 @@ export async function removeProject(context: Context, stack: string, seconds?: n
   checkStackName(stack)
   if (!(await removeStack(context, await context.client(), stack, 'in order', seconds)))
     throw new CliError(failureText(stack))
+}
+
+/** `down --volumes`, for a stack that is a copy. */
+export async function removeProjectCopy(context: Context, stack: string): Promise<void> {
+  if (!(await removeCopy(context, await context.client(), stack, 'in order'))) throw new CliError(failureText(stack))
+}
+
+/** @returns false if an object or data is left */
+async function removeCopy(context: Context, client: ApiClient, stack: string, manner: Manner): Promise<boolean> {
+  const isComplete = await removeStack(context, client, stack, manner)
+  if (context.interrupted().aborted)
+    throw new CliError(
+      `interrupted: the data of ${stack} is kept. To delete it, run the command again`,
+      INTERRUPTED_EXIT_CODE,
+    )
+  return (await removeCopyData(context, stack)) && isComplete
 }
 
 function failureText(stack: string): string {

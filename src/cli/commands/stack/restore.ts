@@ -13,6 +13,7 @@ import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import type { ApiClient } from '../../docker/client.ts'
+import { readCopy } from '../../docker/stack-copy.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { openBackup } from '../backup-file.ts'
@@ -53,6 +54,10 @@ export async function restoreStack(context: Context, flags: Flags, [stack = '']:
   }
 
   const client = await context.client()
+  const copy = objects.flatMap((one) => (one.kind === 'stack' && one.name === stack && one.copy) || [])[0]
+  // As an ordinary stack, it would run its schedules and reach the outside with its source's passwords.
+  if (copy && !(await readCopy(client, stack)))
+    throw new CliError(`the backup has ${stack} as a copy, which it no longer is: deploy it from its files instead`)
   const there = {
     // Only networks with the scope `swarm` count, because the answer also contains the local networks of this node.
     network: (await client.json<readonly NetworkJson[]>('GET', '/networks'))

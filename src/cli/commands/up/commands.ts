@@ -2,10 +2,12 @@
 
 import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command } from '../../command.ts'
+import { readCopy } from '../../docker/stack-copy.ts'
+import { CliError } from '../../line/cli-error.ts'
 import { listType, quietFlag, switchType } from '../../line/flags.ts'
 import { pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../stack/commands.ts'
 import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-flags.ts'
-import { removeProject } from '../stack/remove.ts'
+import { removeProject, removeProjectCopy } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
 import { firstStartFlag } from './first-start-flag.ts'
 import { liftingGuard, liftOwnGuard } from './lift-guard.ts'
@@ -52,13 +54,28 @@ export const downCommand: Command = {
   usage: '[OPTIONS]',
   summary: 'Remove a Compose project from the cluster, and keep its data',
   examples: `  swarmctl down
-  swarmctl down -p shop    # from any folder`,
-  flags: [...projectFlags, liftGuardFlag].sort((a, b) => compareText(a.name, b.name)),
+  swarmctl down -p shop    # from any folder
+  swarmctl down -p staging --volumes    # a copy, with all its data`,
+  flags: [
+    ...projectFlags,
+    liftGuardFlag,
+    {
+      name: 'volumes',
+      short: 'v',
+      type: switchType,
+      help: 'Delete all its data too; only for a copy that --data-from has created',
+    },
+  ].sort((a, b) => compareText(a.name, b.name)),
   operands: { min: 0, max: 0 },
   run: async (context, flags) => {
     context.outliveSession()
     const [stack, isForced] = [await projectName(context, flags), flags.on('lift-guard')]
     if (isForced && (await liftOwnGuard(context, stack))) return
-    await liftingGuard(context, stack, isForced, () => removeProject(context, stack))
+    if (flags.on('volumes') && !(await readCopy(await context.client(), stack)))
+      throw new CliError(
+        `${stack} is no copy, so nothing is removed: --volumes is only for a stack that --data-from has created. "swarmctl compose down --volumes" deletes the volumes of any project`,
+      )
+    const remove = flags.on('volumes') ? removeProjectCopy : removeProject
+    await liftingGuard(context, stack, isForced, () => remove(context, stack))
   },
 }

@@ -13,6 +13,7 @@ import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { isGlobal, jobSize } from '../../tasks/service-settings.ts'
 import { hasEnded, isOlder } from '../../tasks/slots.ts'
+import { copyByLabels } from '../../tasks/stack-copies.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 
 /** The job with its whole history of runs. */
@@ -33,7 +34,8 @@ export function jobSummaryJson(view: StoreView, job: Service, nowMs: number): Jo
 
 function headOf(view: StoreView, job: Service, nowMs: number): Omit<JobJson, 'Runs'> {
   const schedule = scheduleOf(view, job.spec)
-  const works = schedule && scheduleProblem(view, job.spec) === undefined
+  const CopyOf = schedule && copyByLabels(view, job.spec.Labels)?.Source
+  const works = schedule && CopyOf === undefined && scheduleProblem(view, job.spec) === undefined
   return {
     ID: job.id,
     Name: job.spec.Name ?? '',
@@ -41,6 +43,7 @@ function headOf(view: StoreView, job: Service, nowMs: number): Omit<JobJson, 'Ru
     TimeZone: schedule?.zone,
     Next: timeOf(works ? nextRunMs(job, schedule, nowMs) : undefined),
     PausedBy: job.schedule?.pausedBy,
+    CopyOf,
   }
 }
 

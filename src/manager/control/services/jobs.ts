@@ -13,6 +13,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { StoreView } from '../../store/types.ts'
 import { openRun } from '../../tasks/job-runs.ts'
 import { isJobService } from '../../tasks/service-settings.ts'
+import { copyByLabels } from '../../tasks/stack-copies.ts'
 import type { ControlContext } from '../context.ts'
 
 export function listJobs(view: StoreView): readonly Service[] {
@@ -64,8 +65,14 @@ export async function pauseJob(context: ControlContext, input: string, user: str
 
 /** Runs that were due during the pause are not made up for. */
 export async function resumeJob(context: ControlContext, input: string): Promise<void> {
-  await changeJob(context, input, (job) => {
+  await changeJob(context, input, (job, view) => {
     const { pausedBy, settledMs = 0 } = scheduled(job).schedule ?? {}
+    const { Name, Labels = {} } = job.spec
+    if (copyByLabels(view, Labels))
+      throw new CodedError(
+        'CONFLICT',
+        `the schedules of a copy stay paused until \`swarmctl stack promote ${Labels[STACK_LABEL]}\`; \`swarmctl job run ${Name}\` starts one run`,
+      )
     if (pausedBy === undefined) return job
     return withState(job, { pausedBy: undefined, settledMs: Math.max(settledMs, context.clock.wallMs()) })
   })

@@ -205,7 +205,7 @@ function isAwaited(view: StoreView, volume: Volume): boolean {
     .some((task) => task.nodeId === '' && isLive(task) && mounts(task) && hasWriter(view, volume, task))
 }
 
-async function deleteVolume(context: MaintenanceContext, volume: Volume, isOnNode: boolean): Promise<void> {
+export async function deleteVolume(context: MaintenanceContext, volume: Volume, isOnNode: boolean): Promise<void> {
   const { Name: name } = volume.spec
   await context.surveyor.dropping(async () => {
     if (isOnNode && !isFolder(name))

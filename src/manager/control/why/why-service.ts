@@ -306,10 +306,13 @@ function jobAccount(view: StoreView, service: Service, nowMs: number): JobAccoun
   const problem = service.problem ? undefined : scheduleProblem(view, service.spec)
   const notes = [...(problem ? [problem] : []), ...scheduleWarnings(view, service.spec)]
   if (!service.schedule) return { because: notes, waits: [] }
-  const { Name, Schedule, TimeZone, Next, PausedBy, Runs } = jobSummaryJson(view, service, nowMs)
+  const { Name, Schedule, TimeZone, Next, PausedBy, CopyOf, Runs } = jobSummaryJson(view, service, nowMs)
   const { waitingMs } = service.schedule
   const because = [
     Schedule === undefined ? 'its schedule is switched off' : `its schedule is ${Schedule} (${TimeZone})`,
+    ...(CopyOf === undefined
+      ? []
+      : [`it is paused, because its stack is a copy of ${CopyOf}: \`swarmctl job run ${Name}\` starts one run`]),
     ...(PausedBy === undefined ? [] : [`${PausedBy} has paused it: \`swarmctl job resume ${Name}\` ends the pause`]),
     ...Runs.map(({ Number: number, State, Started, Ended, Reason }) => {
       const how = Ended ? `${State} at ${Ended}` : `runs since ${Started}`
