@@ -37,6 +37,11 @@ export function otherHostPaths(mounts: readonly MountSpec[]): readonly string[] 
     .filter((path) => path.startsWith('/'))
 }
 
+/** The first host path among the mounts that is an API socket of the node, or contains one. */
+export function socketPathIn(mounts: readonly MountSpec[]): string | undefined {
+  return mounts.find(isSocketMount)?.Source ?? otherHostPaths(mounts).find(showsSocket)
+}
+
 /** Whether two normalized paths are equal, or one contains the other. */
 export function overlaps(a: string, b: string): boolean {
   const within = (inner: string, outer: string): boolean => `${inner}/`.startsWith(outer === '/' ? outer : `${outer}/`)

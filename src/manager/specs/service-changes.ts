@@ -29,6 +29,7 @@ import { withWrittenSlots } from '../tasks/written-slots.ts'
 import { checkAddressLabels } from './address-labels.ts'
 import { checkContainerOptions } from './container-options.ts'
 import { checkMountsIfCopy } from './copy-mounts.ts'
+import { checkCopyService } from './copy-network-checks.ts'
 import { checkExternal } from './external-checks.ts'
 import { checkJoiner } from './joiner-checks.ts'
 import { requireServiceLabelLevels } from './required-level.ts'
@@ -87,6 +88,7 @@ export function creationOf(view: StoreView, service: Service): Transaction {
   checkPorts(view, spec)
   checkIngress(view, spec)
   checkMountsIfCopy(view, spec)
+  checkCopyService(view, spec)
   if (view.byName('service', spec.Name ?? ''))
     throw managerRefusal(
       'ALREADY_EXISTS',
@@ -104,6 +106,7 @@ export function replacementOf(view: StoreView, current: Service, next: Service):
   checkPorts(view, next.spec, current.id)
   checkIngress(view, next.spec)
   checkMountsIfCopy(view, next.spec)
+  checkCopyService(view, next.spec, current.spec)
   // An admin may have given the service a secret or config that the caller cannot see. The caller may keep it, so a part of the spec that
   // is unchanged is checked against the whole store.
   const viewOf = (part: (spec: ServiceSpec) => unknown): StoreView =>

@@ -18,6 +18,7 @@ import { withHiddenValues } from '../../rbac/hidden-values.ts'
 import { wholeView } from '../../rbac/scoped-view.ts'
 import { lastingRevisions, releasedServices } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
+import { checkCopyService } from '../../specs/copy-network-checks.ts'
 import { checkExternalRollback } from '../../specs/external-checks.ts'
 import { checkRouteLabels } from '../../specs/route-checks.ts'
 import { checkDeployedRoutes, checkStayingRoutes, type Views } from '../../specs/route-contents.ts'
@@ -152,6 +153,7 @@ export function checkSteps(
       referenceChecks(current ? whole : view, spec)
       if (current) requireSameMode(current, spec)
       checkExternalRollback(view, spec, current)
+      checkCopyService(view, spec)
       if (runsPreStart) checkPreStart(whole, spec, current)
     })
     if (isRestricted) authorizeWanted(whole, asker, { kind: 'service', spec }, current, { planned })

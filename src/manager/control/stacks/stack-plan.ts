@@ -31,6 +31,7 @@ import { shownActions } from '../../rbac/authorize-plan.ts'
 import { checkInWhole, readingView, wholeView } from '../../rbac/scoped-view.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
 import { checkCopyMounts } from '../../specs/copy-mounts.ts'
+import { checkCopyNetworks } from '../../specs/copy-network-checks.ts'
 import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -109,14 +110,10 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     // An import (ANY_STACK) skips this check, because it changes the cluster, for example the ingress network, before its steps run.
     if (stack !== ANY_STACK) checkSteps(all, wanted, plan.Actions)
     checkClaims(all, stack, wanted)
-    const copy = copyOf(all, stack)
-    if (copy)
-      checkCopyMounts(
-        all,
-        stack,
-        copy,
-        wanted.Services.map(({ Spec }) => Spec),
-      )
+    const [copy, specs] = [copyOf(all, stack), wanted.Services.map(({ Spec }) => Spec)]
+    if (copy) checkCopyMounts(all, stack, copy, specs)
+    const nodeLocal = wanted.Networks.flatMap(({ Name, Driver }) => (Driver && Driver !== 'overlay' ? Name : []))
+    checkCopyNetworks(all, stack, copy, specs, nodeLocal)
   })
   const Warnings = [
     ...labelMistakes(wanted),

@@ -85,7 +85,7 @@ function nameProblem(name: string, spec: ServiceSpec, taken: ReadonlySet<string>
 }
 
 /** Whether the name is the service's name in its stack file, which stack files add as an alias on every network. */
-function isShortName(name: string, spec: ServiceSpec): boolean {
+export function isShortName(name: string, spec: ServiceSpec): boolean {
   return spec.Name === `${stackIn(spec)}_${name}`
 }
 
@@ -93,7 +93,11 @@ function isShortName(name: string, spec: ServiceSpec): boolean {
  * The names of other stacks that the `clients` of a shared network can resolve. A client resolves names on all its networks, so a name on
  * the shared network can also shadow a name on its other networks.
  */
-function namesKnownTo(clients: readonly Service[], shared: Network, { view, stack }: Scope): ReadonlySet<string> {
+export function namesKnownTo(
+  clients: readonly Service[],
+  shared: Network,
+  { view, stack }: Pick<Scope, 'view' | 'stack'>,
+): ReadonlySet<string> {
   const stacksOn = new Map<string, Set<string | undefined>>()
   for (const { spec } of clients)
     for (const { Target = '' } of attachmentsOf(spec))
@@ -122,7 +126,10 @@ function containerNames({ spec, attachments }: Task): readonly string[] {
   return name === undefined ? [] : [name, ...attachments.flatMap(({ aliases }) => aliases)]
 }
 
-function namesOn({ Name, TaskTemplate }: ServiceSpec, { Aliases = [] }: NetworkAttachmentConfig): readonly string[] {
+export function namesOn(
+  { Name, TaskTemplate }: ServiceSpec,
+  { Aliases = [] }: NetworkAttachmentConfig,
+): readonly string[] {
   return [...new Set([Name, TaskTemplate?.ContainerSpec?.Hostname, ...Aliases])].flatMap((name) => name || [])
 }
 
