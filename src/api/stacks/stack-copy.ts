@@ -2,7 +2,6 @@
 // deployment, and `down`.
 
 import type { ServiceSpec } from '../spec.ts'
-import type { TransferJson } from '../volumes/json.ts'
 
 export interface StackCopy {
   /** the stack whose data it has got last */
@@ -72,21 +71,6 @@ export interface DataFromJson {
   readonly Pairs: readonly DataPair[]
   /** what has no partner, and what else the user may not expect */
   readonly Notes: readonly string[]
-}
-
-/** The answer of `GET /swarmd/stacks/{id}/copy`. */
-export interface StackCopyJson {
-  /** absent if the stack is no copy */
-  readonly Copy?: StackCopy
-  /** While the fill runs: its volumes, each with what it does now or waits for. */
-  readonly Progress?: readonly FillProgress[]
-}
-
-export interface FillProgress {
-  /** as `DataPair.To` */
-  readonly Name: string
-  readonly Text: string
-  readonly Transfer?: TransferJson | undefined
 }
 
 /** The body of `POST /swarmd/stacks/{id}/copy/update`. */

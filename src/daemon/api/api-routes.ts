@@ -1,6 +1,5 @@
 // Every route that swarmd answers itself.
 
-import { dataFromRoutes } from './cluster/services/data-from-routes.ts'
 import { recoverRoutes } from './cluster/backups/recover-route.ts'
 import { repositoryRoutes } from './cluster/backups/repository-routes.ts'
 import { volumeRestoreRoutes } from './cluster/backups/restore-routes.ts'
@@ -11,6 +10,7 @@ import { networkCheckRoutes } from './cluster/networks/network-check-routes.ts'
 import { networkRoutes } from './cluster/networks/network-routes.ts'
 import { auditRoutes } from './cluster/rbac/audit-routes.ts'
 import { accessRoutes, exceptionRoutes, userRoutes } from './cluster/rbac/rbac-routes.ts'
+import { dataFromRoutes } from './cluster/services/data-from-routes.ts'
 import { existingCopyRoutes } from './cluster/services/existing-copy-routes.ts'
 import { forwardRoutes } from './cluster/services/forward-routes.ts'
 import { guardRoutes } from './cluster/services/guard-routes.ts'

@@ -41,6 +41,9 @@ export function changedObjects(view: StoreView, transaction: Transaction): reado
       )
     }
   }
+  // Whoever reads the log of a stack must learn that its data was copied.
+  const sources = objects.flatMap(({ Values }) => Values?.['data-from'] ?? [])
+  objects.push(...sources.map((Name) => ({ Kind: 'stack', Name, Stack: Name })))
   return objects.sort((a, b) => Number(a.Kind === 'task') - Number(b.Kind === 'task'))
 }
 
@@ -191,7 +194,7 @@ type Values = Readonly<Record<string, string>>
  */
 function newValues(before: StoreObject | undefined, after: StoreObject | undefined): Values | undefined {
   const kind = (after ?? before)?.kind
-  if (kind === 'stack') return { ...exceptionValues(flagsOf(before), flagsOf(after)), ...promotion(before, after) }
+  if (kind === 'stack') return { ...exceptionValues(flagsOf(before), flagsOf(after)), ...copyValues(before, after) }
   if (!after || (!before && kind !== 'user' && !(after.kind === 'volume' && after.restore))) return undefined
   const old = before ? listed(before) : {}
   const changed = Object.entries(listed(after)).filter(([name, value]) => value !== old[name])
@@ -222,9 +225,10 @@ function exceptionValues(before: readonly string[], after: readonly string[]): V
   return { ...(allow && { allow }), ...(disallow && { disallow }) }
 }
 
-/** `down --volumes` removes the mark too, but only from a copy without data. */
-function promotion(before: StoreObject | undefined, after: StoreObject | undefined): Values {
+function copyValues(before: StoreObject | undefined, after: StoreObject | undefined): Values {
   const [was, is] = [before, after].map((object) => (object?.kind === 'stack' ? object.copy : undefined))
+  if (is && is.Fill.ID !== was?.Fill.ID) return { 'data-from': is.Source }
+  // `down --volumes` removes the mark too, but only from a copy without data.
   return was?.Fill.HasData && !is ? { promote: `(a copy of ${was.Source})` } : {}
 }
 

@@ -162,7 +162,10 @@ export function runOfStack(
 ): Pick<Choice, 'matches' | 'notes'> {
   const runs = runsOf(view, snapshots, wanted).map((run) => run.filter((one) => isOfStack(view, one, wanted.name)))
   if (runs.every((run) => run.length === 0))
-    throw new CodedError('NO_SUCH_OBJECT', `no snapshot belongs to a stack named ${wanted.name}: see \`${commandOf('ls', wanted)}\``)
+    throw new CodedError(
+      'NO_SUCH_OBJECT',
+      `no snapshot belongs to a stack named ${wanted.name}: see \`${commandOf('ls', wanted)}\``,
+    )
   const { at, notes } = chooseRun(view, runs, wanted, (match) => isByDefault(view, match))
   const matches = runs[at]!
   return { matches, notes: [...notes, ...matches.flatMap(({ snapshot }) => markNotes(snapshot))] }

@@ -1,6 +1,5 @@
 // Decides which volumes a run backs up.
 
-import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import { isWithin } from '../../api/mounts/bind-sources.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import { isOfMachine } from '../../api/mounts/machine-folders.ts'
@@ -8,13 +7,12 @@ import { isFolder, isStorableFolder, pathOfFolder } from '../../api/mounts/store
 import type { Volume } from '../../api/objects.ts'
 import { BACKUPS } from '../../api/settings/backups.ts'
 import { settingValue } from '../../api/settings/setting.ts'
-import type { Labels } from '../../api/spec.ts'
 import type { StoreView } from '../store/types.ts'
 import { copyOwning } from '../tasks/copy-volumes.ts'
 import { deviceOf, isBackedUpFolder } from '../tasks/default-folders.ts'
-import { labelsOf, slotOf } from '../tasks/mount-settings.ts'
+import { slotOf } from '../tasks/mount-settings.ts'
 import { isForeignFolder } from '../tasks/stored-folders.ts'
-import { isKept, tasksMounting } from '../volumes/records/volume-users.ts'
+import { isKept, labelsInEffect, tasksMounting } from '../volumes/records/volume-users.ts'
 import { hasNoData, lookOf } from './default-looks.ts'
 
 export type Coverage =
@@ -104,4 +102,3 @@ export function bindReason(view: StoreView, nodeId: string, name: string): strin
     ? `it belongs to the machine's system or has a user's keys, so only the label ${BACKUPS.binds.label} includes it`
     : 'it is a bind mount'
 }
-

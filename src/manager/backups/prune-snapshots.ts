@@ -1,6 +1,5 @@
 // The step of a run that removes expired snapshots, and then their data.
 
-import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import type { HistoryLength } from '../../api/backups/history-length.ts'
 import type { Snapshot, VolumeSubject } from '../../api/backups/snapshot-tags.ts'
 import type { BackupCommand } from '../../api/messages/backup-commands.ts'
@@ -12,6 +11,7 @@ import { errorCode } from '../../lib/errors.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import { sleep } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
+import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import { expiredSnapshots, type Retention } from './expired-snapshots.ts'
 import { listWithRelatives } from './list-snapshots.ts'
 import { accessOf, backupOf, changeRepository, damageOf, requireRepository, snapshotsOf } from './repository.ts'

@@ -1,6 +1,5 @@
 // Has a node store a group of volumes, and writes the results into the volumes' records.
 
-import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import type { VolumeBackup } from '../../api/backups/records.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { FailedVolume, VolumeToStore } from '../../api/messages/backup-commands.ts'
@@ -15,6 +14,7 @@ import { isDefaultFolder } from '../tasks/default-folders.ts'
 import { updated } from '../volumes/claims/binding.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import type { VolumeGroup } from '../volumes/records/volume-users.ts'
+import { labelsInEffect } from '../volumes/records/volume-users.ts'
 import { volumeToStore } from '../volumes/restores/volume-to-store.ts'
 import { accessOf, backupOf, originOf, repositoryOf, snapshotsOf } from './repository.ts'
 import type { StepContext } from './step-context.ts'

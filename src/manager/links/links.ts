@@ -1,8 +1,7 @@
 // Chooses the path for a transfer: a direct link between its two nodes, or else a detour through the leader.
 
-import { LOCAL_LINK_PREFIX } from '../../api/links/commands.ts'
 import { isIPv6 } from 'node:net'
-import { type Flow, LINK_BROKEN } from '../../api/links/commands.ts'
+import { type Flow, LINK_BROKEN, LOCAL_LINK_PREFIX } from '../../api/links/commands.ts'
 import type { Node } from '../../api/objects.ts'
 import { CLUSTER } from '../../api/settings/cluster.ts'
 import { settingValue } from '../../api/settings/setting.ts'

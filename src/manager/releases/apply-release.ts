@@ -1,6 +1,5 @@
 // Applies a release: runs its steps, stores their progress, ends it, and rolls it back if it has failed.
 
-import { heldForData } from './data-wait.ts'
 import { isDeepStrictEqual } from 'node:util'
 import type { Release } from '../../api/objects.ts'
 import type { ReleaseState, ReleaseStep } from '../../api/releases/records.ts'
@@ -14,6 +13,7 @@ import { notingMigrations } from '../tasks/migrating-steps.ts'
 import { returnBase, startAutomaticRollback } from './automatic-rollback.ts'
 import { endOfBackupWait } from './backup-wait.ts'
 import { stepsCutByStop } from './cut-by-stop.ts'
+import { heldForData } from './data-wait.ts'
 import { evaluateSteps, lateStep, notingCreation, type Observation, overtakingChange } from './evaluate-steps.ts'
 import { extraTimeMs } from './extra-time.ts'
 import { releasedServices, withoutRunReleases } from './history.ts'

@@ -1,6 +1,5 @@
 // Decides what a release does with each service.
 
-import { isRefilled } from '../tasks/stack-copies.ts'
 import { releaseSteps } from '../../api/hooks/pre-start.ts'
 import type { Release, Revision, Service } from '../../api/objects.ts'
 import type { ReleaseStep } from '../../api/releases/records.ts'
@@ -17,6 +16,7 @@ import { isMigration } from '../tasks/migrations.ts'
 import { currentTasks } from '../tasks/restart-policy.ts'
 import { isGlobal, isJob } from '../tasks/service-settings.ts'
 import { isLive, isRunning, slotsOf } from '../tasks/slots.ts'
+import { isRefilled } from '../tasks/stack-copies.ts'
 import { isPaused } from '../tasks/update-run.ts'
 import { endedTasks } from './ended-tasks.ts'
 import { hasRolledBackItself, lastingServices, releasedServices, revisionsIn } from './history.ts'
@@ -57,7 +57,8 @@ export function plannedSteps(
   const own = specs.map((spec): ReleaseStep => {
     const name = spec.Name ?? ''
     const service = services.get(name)
-    const hasPreStart = runsPreStart(spec, hasOtherData ? undefined : service) || (service && hasSkippedPreStart(view, stack, service))
+    const hasPreStart =
+      runsPreStart(spec, hasOtherData ? undefined : service) || (service && hasSkippedPreStart(view, stack, service))
     // A service that stands for a host outside the cluster starts nothing, and its image may not exist.
     if (hasPreStart && !externalHost(spec)) return { ...step(name, service ? 'update' : 'create'), runsPreStart: true }
     if (!service) return step(name, 'create')

@@ -1,12 +1,12 @@
 // Executes the steps that send commands to nodes (copy, move, rename, restore), and stores their results. A volume's record may change
 // during such a job, so each result is checked against the current records before it is stored.
 
-import type { TransferJson } from '../../api/volumes/json.ts'
 import { successorImage } from '../../api/images/next-image.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import { keptName } from '../../api/volumes/commands.ts'
 import { arrivalId } from '../../api/volumes/folder-moves.ts'
+import type { TransferJson } from '../../api/volumes/json.ts'
 import { contains, type Lineage, parseLineage } from '../../api/volumes/lineage.ts'
 import type { VolumeMove } from '../../api/volumes/record.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'

@@ -2,7 +2,6 @@
 // Steps that send commands to nodes take long, so they run as background jobs, one for each group of volumes. The keys are ids of volumes,
 // and RESTORES.
 
-import { endedFills } from './restores/copy-fills.ts'
 import { setMaxListeners } from 'node:events'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
@@ -23,6 +22,7 @@ import { copiedPart } from './moves/moving-folders.ts'
 import { nextVolumeStep, type VolumeJob, type VolumeStep } from './next-step.ts'
 import { relativesOf } from './records/lines.ts'
 import { groupOf, isKept, namesOf, settingsOf, type VolumeGroup } from './records/volume-users.ts'
+import { endedFills } from './restores/copy-fills.ts'
 import { isCurrent } from './restores/restore-jobs.ts'
 import { advanceRestores } from './restores/restore-step.ts'
 import type { VolumeLoopOptions } from './survey/surveyor.ts'

@@ -1,16 +1,22 @@
 // Runs the leader's `link` command (api/links/commands.ts) on this node, and holds the open links until other commands take them.
 
-import { LOCAL_LINK_PREFIX } from '../../api/links/commands.ts'
-import { duplexPair } from '../../lib/net/duplex-pair.ts'
-import { BufferCollector } from '../../lib/process/buffer-collector.ts'
 import type { Duplex } from 'node:stream'
 import { LIMITS } from '../../api/limits.ts'
-import { FLOW_EVERY_MS, LINK_BROKEN, LINK_DIAL_MS, type LinkCommand, TICKET_LENGTH } from '../../api/links/commands.ts'
+import {
+  FLOW_EVERY_MS,
+  LINK_BROKEN,
+  LINK_DIAL_MS,
+  type LinkCommand,
+  LOCAL_LINK_PREFIX,
+  TICKET_LENGTH,
+} from '../../api/links/commands.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
 import { Scope } from '../../lib/async/scope.ts'
 import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
+import { duplexPair } from '../../lib/net/duplex-pair.ts'
 import type { PeerSockets } from '../../lib/net/peer-sockets.ts'
+import { BufferCollector } from '../../lib/process/buffer-collector.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import { LinkStream } from './link-stream.ts'
 

@@ -42,7 +42,8 @@ export async function serveCommand(
   scope.spawn('order', async (running) => {
     let link: Duplex | undefined
     try {
-      link = 'link' in command && command.link !== undefined ? known(parts.links).take(command.link, running) : undefined
+      link =
+        'link' in command && command.link !== undefined ? known(parts.links).take(command.link, running) : undefined
       if (parts.disks) await requireDisks(parts.disks, command)
       const result = await apply(parts, command, tunnel, link ?? tunnel, running)
       // The folder may have to be renamed again before any task has run on it, which needs its disk.

@@ -166,7 +166,9 @@ export class EngineVolumes implements NodeVolumes {
   }
 
   measure({ volumes }: Command<'measure'>): Promise<readonly MeasuredData[]> {
-    return Promise.all(volumes.map(async (one) => measureData(await this.#catalog.directoryOf(one), this.#options.clock)))
+    return Promise.all(
+      volumes.map(async (one) => measureData(await this.#catalog.directoryOf(one), this.#options.clock)),
+    )
   }
 
   freeze(...given: Parameters<NodeVolumes['freeze']>): Promise<number> {

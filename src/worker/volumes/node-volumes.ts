@@ -6,7 +6,15 @@ import type { CommandNote } from '../../api/messages/node-command.ts'
 import type { Tunnel } from '../../api/messages/tunnel.ts'
 import type { Task } from '../../api/objects.ts'
 import type { CarryCommand } from '../../api/volumes/carry.ts'
-import type { Changes, Command, Inventory, MeasuredData, Progress, VolumeCommand, VolumeNote } from '../../api/volumes/commands.ts'
+import type {
+  Changes,
+  Command,
+  Inventory,
+  MeasuredData,
+  Progress,
+  VolumeCommand,
+  VolumeNote,
+} from '../../api/volumes/commands.ts'
 import type { FoundFolder } from '../../api/volumes/folder-moves.ts'
 import { branchOf, installed, type Lineage } from '../../api/volumes/lineage.ts'
 import type { RequiredVolume } from '../../api/volumes/record.ts'

@@ -82,7 +82,8 @@ export class VolumeFreezer {
             await runProgram('cp', ['-a', '--reflink=always', '--', directory, files[at]!], { signal: paused })
           }
         }
-        const readers = maxPauseMs > 0 && (!clones || isJoint) ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
+        const readers =
+          maxPauseMs > 0 && (!clones || isJoint) ? new PauseReaders(volumes.map(({ id }) => id)) : undefined
         await beforePause?.()
         signal.throwIfAborted()
         try {
@@ -115,7 +116,11 @@ export class VolumeFreezer {
   }
 
   /** Sends the frozen files if the volume is frozen, and otherwise the files that its containers are using. */
-  async send({ volume, sinceMs, isMove, fileName }: Command<'send'>, receiver: Receiver, signal: AbortSignal): Promise<void> {
+  async send(
+    { volume, sinceMs, isMove, fileName }: Command<'send'>,
+    receiver: Receiver,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock, random } = this.#options
     // Refuse a move now if a container outside any task writes to the volume. Otherwise the move would stop the tasks, and only then fail.
     if (isMove) await this.#options.containers.requireUnwritten([volume.name], 'except by tasks')

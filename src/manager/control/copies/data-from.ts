@@ -16,6 +16,8 @@ import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { redactedAnswer, wholeView } from '../../rbac/scoped-view.ts'
+import { checkCopyMounts } from '../../specs/copy-mounts.ts'
+import { checkCopyNetworks, requireClosable } from '../../specs/copy-network-checks.ts'
 import { newService } from '../../specs/service-changes.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { storingCopy } from '../../store/stack-record.ts'
@@ -45,9 +47,11 @@ export async function fillCopy(
   checkRequest(view, rights, names, specs)
   const before = copyOf(view, stack)
   const AllowsOutside = request.AllowsOutside ?? before?.AllowsOutside ?? false
+  if (before?.AllowsOutside && !AllowsOutside) requireClosable(scoped.view, stack)
   const isRepeated = before?.Fill.ID === objectId
   if (before && (isRepeated || before.Fill.State === 'running' || (before.Fill.HasData && !request.Replace))) {
-    if (!DryRun && AllowsOutside !== before.AllowsOutside) await storeMark(context, stack, before, { ...before, AllowsOutside })
+    if (!DryRun && AllowsOutside !== before.AllowsOutside)
+      await storeMark(context, stack, before, { ...before, AllowsOutside })
     const State = isRepeated ? 'begun' : before.Fill.State === 'running' ? 'running' : 'kept'
     const Notes = before.Source === source ? [] : [`${stack} has the data of ${before.Source}, not that of ${source}.`]
     return { State, Pairs: before.Fill.Pairs, Notes }
@@ -55,6 +59,8 @@ export async function fillCopy(
   // A node may have a volume that has no record yet.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)
   if (!before) requireUnused(view, stack)
+  checkCopyMounts(scoped.view, stack, { Source: source }, specs)
+  checkCopyNetworks(scoped.view, stack, { AllowsOutside }, specs)
   const writer = { wallMs: clock.wallMs(), rights }
   const services = specs.map((spec, at) => newService(writer, `planned-${at}`, spec, ''))
   const found = await findData(context, names, services, request)
@@ -73,7 +79,12 @@ export async function fillCopy(
   return { State: DryRun ? 'planned' : 'begun', Pairs, Notes: redactedAnswer(scoped.view, notesOf(view, found)) }
 }
 
-function checkRequest(view: StoreView, rights: Rights, { stack, source }: StackNames, specs: readonly ServiceSpec[]): void {
+function checkRequest(
+  view: StoreView,
+  rights: Rights,
+  { stack, source }: StackNames,
+  specs: readonly ServiceSpec[],
+): void {
   for (const name of [stack, source]) checkStackName(name)
   requireLevel(view.cluster(), LEVELS.stackCopies, 'a copy of a stack')
   if (source === stack) throw invalidArgument(`${stack} cannot get its own data: give the copy another name`)
@@ -90,7 +101,9 @@ function checkRequest(view: StoreView, rights: Rights, { stack, source }: StackN
 }
 
 function exists(view: StoreView, stack: string): boolean {
-  return view.servicesOfStack(stack).length > 0 || view.list('volume').some((one) => recordedStacks(one).includes(stack))
+  return (
+    view.servicesOfStack(stack).length > 0 || view.list('volume').some((one) => recordedStacks(one).includes(stack))
+  )
 }
 
 /** `down --volumes` would delete the data of whatever has the mark. */
@@ -111,7 +124,8 @@ function requireData(view: StoreView, { stack, source }: StackNames, { pairs, em
 }
 
 function notesOf(view: StoreView, { empty, left, notes }: Omit<FoundData, 'pairs'>): readonly string[] {
-  const where = ({ name, target, service }: FoundData['left'][number]): string => `${name} (${target} of ${service.spec.Name})`
+  const where = ({ name, target, service }: FoundData['left'][number]): string =>
+    `${name} (${target} of ${service.spec.Name})`
   return [
     ...empty.map(
       (place) =>

@@ -36,7 +36,9 @@ export function placesOf(service: Service, slot: number): readonly DataPlace[] {
     const data = dataOf({ ...replica, spec: { ContainerSpec: { Mounts: [mount] } } }, mount)
     const { Target = '', ReadOnly, VolumeOptions: { Subpath = '', Labels: labels = {} } = {} } = mount
     const subpath = posix.join('/', Subpath, '/').slice(1, -1)
-    return data ? { service, slot, target: posix.resolve('/', Target), subpath, writes: !ReadOnly, labels, ...data } : []
+    return data
+      ? { service, slot, target: posix.resolve('/', Target), subpath, writes: !ReadOnly, labels, ...data }
+      : []
   })
 }
 

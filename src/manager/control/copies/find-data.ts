@@ -40,9 +40,10 @@ export function findData(
   context: MaintenanceContext,
   names: StackNames,
   services: readonly Service[],
-  { At, AgoMs, Snapshot }: DataFromRequest,
+  request: DataFromRequest,
 ): Promise<FoundData> {
-  const isPast = [At, AgoMs, Snapshot].some((one) => one !== undefined)
+  const { At = '', AgoMs = 0, Snapshot = '' } = request
+  const isPast = At !== '' || request.AgoMs !== undefined || Snapshot !== ''
   return isPast ? fromBackup(context, names, services, { At, AgoMs, Snapshot }) : fromSource(context, names, services)
 }
 
@@ -58,7 +59,9 @@ async function fromSource(
   return {
     ...pairing,
     pairs: await Promise.all(pairing.pairs.map((pair) => measured(context, pair))),
-    notes: [...migrations].map((name) => `The migration ${name} has not ended, so the copy may get a part of its changes.`),
+    notes: [...migrations].map(
+      (name) => `The migration ${name} has not ended, so the copy may get a part of its changes.`,
+    ),
   }
 }
 
@@ -111,7 +114,8 @@ async function fromBackup(
   const { matches, notes } = runOfStack(view, readable, wanted)
   const matchOf = ({ name, nodeId }: Origin, { slot }: DataPlace): Match | undefined => {
     const named = matches.filter(({ snapshot }) => snapshot.name === name)
-    const own = named.find(({ volume }) => volume?.nodeId === nodeId) ?? named.find(({ snapshot }) => snapshot.slot === slot)
+    const own =
+      named.find(({ volume }) => volume?.nodeId === nodeId) ?? named.find(({ snapshot }) => snapshot.slot === slot)
     return own ?? (slot === 1 && named.length === 1 ? named[0] : undefined)
   }
   const pairing = pairPlaces(view, names, services, (origin, place) =>

@@ -62,7 +62,8 @@ export function pairPlaces(
   }
   const isFilled = ({ name }: DataPlace): boolean => pairs.some(({ places }) => isWithin(name, places[0].name))
   const isTaken = ({ name }: DataPlace): boolean =>
-    pairs.some(({ origin }) => isWithin(name, origin.name)) || empty.some((one) => originOf(view, names, one)?.name === name)
+    pairs.some(({ origin }) => isWithin(name, origin.name)) ||
+    empty.some((one) => originOf(view, names, one)?.name === name)
   const ofSource = view.servicesOfStack(names.source).flatMap((service) => placesOf(service, 1))
   return {
     pairs,
@@ -120,13 +121,15 @@ function obstacleOf({ source }: StackNames, place: DataPlace, origin: Origin | u
 }
 
 function addTo(pairs: Pair[], place: DataPlace, origin: Origin): void {
-  const inside = ({ name, subpath }: Pick<DataPlace, 'name' | 'subpath'>): string => (subpath ? `${name}/${subpath}` : name)
+  const inside = ({ name, subpath }: Pick<DataPlace, 'name' | 'subpath'>): string =>
+    subpath ? `${name}/${subpath}` : name
   const relatives = pairs.filter(({ places }) => isWithin(place.name, places[0].name))
   const at = pairs.findIndex(
     (pair) =>
       relatives.includes(pair) &&
       pair.origin.nodeId === origin.nodeId &&
-      (isSame(pair, place, origin) || inside(origin) === pair.origin.name + inside(place).slice(pair.places[0].name.length)),
+      (isSame(pair, place, origin) ||
+        inside(origin) === pair.origin.name + inside(place).slice(pair.places[0].name.length)),
   )
   if (at >= 0) pairs[at] = { ...pairs[at]!, places: [...pairs[at]!.places, place] }
   else if (relatives.every((pair) => isSame(pair, place, origin)) && fitsAlone(place, origin))

@@ -78,7 +78,8 @@ function withNodes(
   const users = services.flatMap((service) =>
     slotsOf(service).flatMap((slot) => {
       const user = userOf(service, slot)
-      const isOwn = ({ places }: Unplaced): boolean => places.some((one) => one.service.id === service.id && one.slot === slot)
+      const isOwn = ({ places }: Unplaced): boolean =>
+        places.some((one) => one.service.id === service.id && one.slot === slot)
       const own = pairs.flatMap((pair, at) => (isOwn(pair) ? { name: keyOf(at), writes: true } : []))
       const others = user.mounts.flatMap((mount) => {
         const at = pairs.findIndex((pair) => pair.places[0].name === mount.name)

@@ -17,7 +17,6 @@ import {
   nodeName,
   nodeReference,
   nounOf,
-  toSecond,
   volumeReference,
   withoutNodeText,
 } from '../records/volume-texts.ts'

@@ -138,19 +138,24 @@ function send(
       ElapsedMs: Math.round(clock.nowMs() - startMs),
       Detour: way.detour ?? '',
     })
-  return commands.during(leg.nodeIds[0], { kind: 'send', ...sending, sinceMs, ...linkOf(way) }, signal, async (sender) => {
-    const changes = await sender.expect('changes')
-    leg.onLineage?.(parseLineage(changes.lineage))
-    receiver.tunnel.sendNote(changes)
-    if (way.link === undefined) relay(sender.tunnel, receiver.tunnel)
-    const received = receiver.expect('done', show)
-    const sent = sender.expect('done').then(onSent, async (error: unknown) => {
-      // If one rsync fails, the other fails too, and the receiver's error has the cause.
-      if (errorCode(error) === 'PROGRAM_FAILED') await received
-      throw error
-    })
-    await Promise.all([sent, received])
-  })
+  return commands.during(
+    leg.nodeIds[0],
+    { kind: 'send', ...sending, sinceMs, ...linkOf(way) },
+    signal,
+    async (sender) => {
+      const changes = await sender.expect('changes')
+      leg.onLineage?.(parseLineage(changes.lineage))
+      receiver.tunnel.sendNote(changes)
+      if (way.link === undefined) relay(sender.tunnel, receiver.tunnel)
+      const received = receiver.expect('done', show)
+      const sent = sender.expect('done').then(onSent, async (error: unknown) => {
+        // If one rsync fails, the other fails too, and the receiver's error has the cause.
+        if (errorCode(error) === 'PROGRAM_FAILED') await received
+        throw error
+      })
+      await Promise.all([sent, received])
+    },
+  )
 }
 
 function relay(sender: Tunnel, receiver: Tunnel): void {

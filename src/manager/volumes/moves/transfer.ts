@@ -8,9 +8,9 @@ import type { TransferJson } from '../../../api/volumes/json.ts'
 import { isReverted, type Lineage, MAX_HOLDERS, parseLineage } from '../../../api/volumes/lineage.ts'
 import type { VolumeCopy } from '../../../api/volumes/record.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
-import { approach, type Leg, type LegContext, sendFrozen } from './legs.ts'
 import { lineageOf, type VolumeGroup } from '../records/volume-users.ts'
 import type { CheckedFolder } from './folder-checks.ts'
+import { approach, type Leg, type LegContext, sendFrozen } from './legs.ts'
 
 export interface TransferOptions extends LegContext {
   readonly group: VolumeGroup

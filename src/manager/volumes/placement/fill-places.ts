@@ -93,7 +93,8 @@ function requireFollowers(view: StoreView, users: readonly User[], name: string)
 /** The given users, and all that share a volume or a network namespace with one of them, also through others. */
 export function groupOf(all: readonly User[], first: readonly User[]): readonly User[] {
   const group = new Set(first)
-  const joins = (a: User, b: User): boolean => networkOwnerName(a.task.serviceLabels) === b.task.serviceName && a.task.slot === b.task.slot
+  const joins = (a: User, b: User): boolean =>
+    networkOwnerName(a.task.serviceLabels) === b.task.serviceName && a.task.slot === b.task.slot
   const shares = (a: User, b: User): boolean =>
     a.mounts.some(({ name }) => mountOf(b, name)) || joins(a, b) || joins(b, a)
   for (const user of group)

@@ -1,11 +1,11 @@
 // Relates volumes to services: which mounts the cluster keeps track of, which slots use a volume, and which volumes have to stay together.
 
-import type { Labels } from '../../../api/spec.ts'
 import { standInOf } from '../../../api/hooks/step-job.ts'
 import { bindSources } from '../../../api/mounts/bind-sources.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Service, Task, Volume } from '../../../api/objects.ts'
+import type { Labels } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { type CopySettings, copySettings, KEPT_LABEL, labelledToStay } from '../../../api/volumes/labels.ts'
 import { firstLineage, type Lineage } from '../../../api/volumes/lineage.ts'

@@ -50,7 +50,7 @@ export async function readSources(
 }
 
 /** Why the source's data cannot be read where it was found; empty if it can. */
-export function readObstacle(view: StoreView, { nodeId, name, stamp }: RestoreSource): string {
+function readObstacle(view: StoreView, { nodeId, name, stamp }: RestoreSource): string {
   const record = view.volumeAt(nodeId, name)
   const hasLeft = view.volumesNamed(name).some(({ leftBehind }) => leftBehind.some((left) => left.nodeId === nodeId))
   if (record?.move) return 'it is being moved or restored'

@@ -1,7 +1,5 @@
 // Executes the steps of a restore that send commands to nodes, and stores their results.
 
-import type { Links } from '../../links/links.ts'
-import { readSources } from './read-sources.ts'
 import { REPOSITORY_ID } from '../../../api/backups/records.ts'
 import type { BackupCommandOf, Download } from '../../../api/messages/backup-commands.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
@@ -13,6 +11,7 @@ import { DOWNLOAD_GENERATION, downloadId, type VolumeRestore } from '../../../ap
 import { CodedError, errorCode, errorMessage } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import { BackupCommands } from '../../links/backup-commands.ts'
+import type { Links } from '../../links/links.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { isRepairedSince, recordDamage } from '../../store/record-damage.ts'
 import type { Transaction } from '../../store/types.ts'
@@ -23,6 +22,7 @@ import { lineageOf } from '../records/volume-users.ts'
 import type { Surveyor, VolumeLoopOptions } from '../survey/surveyor.ts'
 import { comesWithOuter, keptPlace, lacksDisk, outerFirst, outerFolder } from './folder-targets.ts'
 import { keepFoundFiles } from './found-files.ts'
+import { readSources } from './read-sources.ts'
 import { dataOf, replaceable, storeReplaced } from './restore-in-place.ts'
 import { completeRestore, failFill, failRestore, isRestoring, type Restoring, replacedName } from './restores.ts'
 
@@ -102,7 +102,9 @@ export function storeRestoreFailure(job: RestoreJob, error: unknown, context: Re
   const { nodeId, volumes } = job
   const names = volumes.map(({ spec }) => spec.Name).join(' and ')
   const message =
-    job.step === 'read' ? errorMessage(error) : `node ${nodeName(view, nodeId)} could not restore ${names}: ${errorMessage(error)}`
+    job.step === 'read'
+      ? errorMessage(error)
+      : `node ${nodeName(view, nodeId)} could not restore ${names}: ${errorMessage(error)}`
   // The moment of the other volumes has passed.
   if (volumes[0].restore.from && errorCode(error) === 'COPY_MISSING')
     return store(job, context, (current) => failFill(view, current, message, clock.wallMs()))

@@ -2,8 +2,8 @@
 // restore may be on several nodes, and advance together: no task stops before all are downloaded, and no data is replaced before all tasks
 // have stopped.
 
-import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import type { Task } from '../../../api/objects.ts'
+import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'

@@ -1,7 +1,6 @@
 // The transactions of a restore (api/volumes/restore.ts). The volume keeps its data until the phase `installing`, so after an abort its
 // tasks run on that data again.
 
-import { notingFillError } from './copy-fills.ts'
 import { posix } from 'node:path'
 import { isFolder, pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
@@ -16,6 +15,7 @@ import { updated } from '../claims/binding.ts'
 import { withLostBranch } from '../records/late-writes.ts'
 import { isLost } from '../records/volume-users.ts'
 import { NOT_REPLACED, uncovered } from '../survey/found-data.ts'
+import { notingFillError } from './copy-fills.ts'
 
 export type Restoring = Volume & { readonly restore: VolumeRestore }
 

@@ -1,7 +1,7 @@
 // `/swarmd/stacks/{id}/copy`: makes a stack a copy of another, and shows how far its data has come.
 
 import type { DataFromRequest } from '../../../../api/stacks/stack-copy.ts'
-import { flag, listOf, object, pointer, taskCount, text } from '../../../../api/validation/decode.ts'
+import { flag, list, object, pointer, taskCount, text } from '../../../../api/validation/decode.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
 import { copyJson } from '../../../../manager/control/copies/copy-json.ts'
 import { fillCopy } from '../../../../manager/control/copies/data-from.ts'
@@ -15,7 +15,7 @@ const COPY = '/swarmd/stacks/{id}/copy'
 
 const requestDecoder = object<DataFromRequest>({
   Source: text,
-  Services: listOf(serviceSpecDecoder),
+  Services: list(serviceSpecDecoder),
   At: text,
   AgoMs: pointer(taskCount, 0),
   Snapshot: text,
@@ -49,7 +49,11 @@ export function dataFromRoutes(server: ServerContext<VolumeAccess>): readonly Ro
         answer: 'DataFromJson',
       },
       async (call, state) =>
-        sendJson(call, 200, await fillCopy(maintenanceOf(server, state, call), call.id, decodeJson(call, requestDecoder))),
+        sendJson(
+          call,
+          200,
+          await fillCopy(maintenanceOf(server, state, call), call.id, decodeJson(call, requestDecoder)),
+        ),
     ),
   ]
 }
