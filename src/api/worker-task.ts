@@ -24,6 +24,8 @@ export interface AssignmentMarks {
   readonly hasRunElsewhere?: true
   /** Set if the changes to the task's project files outlive it. The node reads it when it prepares the task. */
   readonly keptFiles?: KeptFiles
+  /** The task's stack is a copy, so the data plane's records decide what it may reach. The node reads it when it prepares the task. */
+  readonly isOfCopy?: true
   /** Where the task's folders from Compose must lead (manager/tasks/compose-folders.ts). */
   readonly realPaths?: readonly RealPath[]
 }

@@ -21,6 +21,7 @@ import {
 import { why } from '../../src/manager/control/why/why.ts'
 import { whySubject } from '../../src/manager/control/why/why-subject.ts'
 import { ClusterMap } from '../../src/manager/placement/cluster-map.ts'
+import { filtersFor } from '../../src/manager/placement/filters.ts'
 import { Balance } from '../../src/manager/rebalance/rebalance-moves.ts'
 import type { ServiceMoves } from '../../src/manager/rebalance/rebalance-plan.ts'
 import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
@@ -158,7 +159,7 @@ t.test('planning does not change the scheduler’s data about nodes', async (t) 
   const loads = () => [...map.nodes()].map((info) => [info.node.id, info.active, info.activeOf('web')])
   const before = loads()
   const balance = new Balance(map, [])
-  const request = { onto: [], isEncrypted: () => false, nowMs: cluster.clock.wallMs() }
+  const request = { onto: [], filtersOf: (task: Task) => filtersFor(task), nowMs: cluster.clock.wallMs() }
   const move = balance.next({ ...request, tasks: cluster.running('web') })!
   balance.begin(move)
   t.notSame(loads(), before)

@@ -257,6 +257,22 @@ t.test('the name server on its sockets', async (t) => {
     t.equal(world.entered.length, 3, 'the sockets of a container that has left are not kept')
   })
 
+  await t.test('a task of a closed copy resolves the names of its networks, and asks nobody outside it', async (t) => {
+    const [plain, asker] = ['127.0.2.20', '127.0.2.21']
+    world.locals.push(
+      { ...attachment('front', 'copy', plain), copyTaskId: 'a' },
+      { ...attachment('closed', 'asker', asker, ['127.0.2.7']), copyTaskId: 'b' },
+      attachment('closed', 'resolver', '127.0.2.7'),
+    )
+    world.attached()
+    const before = first.asked.length + inside.asked.length
+    t.same((await world.ask('vip', plain)).data, ['10.0.1.2'])
+    for (const from of [plain, asker]) t.equal((await world.ask('closed.example.com', from)).rcode, 'SERVFAIL')
+    t.equal(first.asked.length + inside.asked.length, before)
+    world.locals.splice(-3)
+    world.attached()
+  })
+
   await t.test('a name server on the same node is asked without a process', async (t) => {
     const before = world.entered.length
     const { networkId } = world.locals.at(-1)!

@@ -76,6 +76,7 @@ const OF_SERVICES: Cases = {
   'a replica with data keeps its host name, which resolves': { name: 'kept host name' },
   'a project stays on its node when two nodes swap their host names': { name: 'swapped host names' },
   'a port from Compose stays on its node until a label opens it': { name: 'port from Compose', replicas: 2 },
+  'a copy is closed through crashes, an election and a drain, until it is opened': { name: 'closed copy', replicas: 2 },
   'a slot keeps its reserved room through a restart': { name: 'crash beside a waiting neighbour' },
   'start-first keeps the spread': { name: 'updates in two zones', order: 'start-first' },
   'tasks without a node leave the addresses to others': { name: 'small network' },

@@ -23,6 +23,7 @@ import { isAwaitedToComplete } from '../tasks/migrations.ts'
 import { withOpenHostPorts } from '../tasks/port-nodes.ts'
 import { withPresentRole } from '../tasks/service-role.ts'
 import { sharedPlacesOf } from '../tasks/shared-places.ts'
+import { copyByLabels } from '../tasks/stack-copies.ts'
 import { hasWaitingSuccessor } from '../tasks/waiting-successor.ts'
 import { withDatabaseMark } from './database-assignment.ts'
 import { awaitsSecrets, type DriverSecrets, driverSecretId } from './driver-secrets.ts'
@@ -120,6 +121,7 @@ function marksOf(view: StoreView, task: Task): AssignmentMarks {
     ...(realPaths.length > 0 && { realPaths }),
     ...(sharedPlaces.length > 0 && { sharedPlaces }),
     ...(hasWaitingSuccessor(view, task) && { hasWaitingSuccessor: true }),
+    ...(copyByLabels(view, task.serviceLabels) && { isOfCopy: true }),
     ...(isAwaitedWriter(view, task) && { isAwaitedToComplete: true }),
   }
 }

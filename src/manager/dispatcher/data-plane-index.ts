@@ -10,6 +10,7 @@ import { hasLimitedPorts } from '../../api/networks/ports-on-node.ts'
 import { isUnknown } from '../../api/object-facts.ts'
 import type { Node, StoreObject, Task } from '../../api/objects.ts'
 import { externalHost } from '../../api/services/external-host.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
 import type { StoreEvent, StoreView } from '../store/types.ts'
 import { type Concession, concessions } from '../tasks/contests.ts'
@@ -179,6 +180,7 @@ export class DataPlaneIndex {
       case 'stack':
         for (const stack of new Set([event.old, event.new].flatMap((one) => (one?.kind === 'stack' ? one.name : []))))
           for (const { id } of this.#view.servicesOfStack(stack)) this.#refreshService(id)
+        if (allowsOutside(event.old) !== allowsOutside(event.new)) this.#copyChanged(event.new ?? event.old)
         break
       case 'secret':
       case 'config':
@@ -242,6 +244,13 @@ export class DataPlaneIndex {
   #claimantsChanged(volume: StoreEvent['old']): void {
     for (const { serviceId, slot } of volume?.kind === 'volume' ? volume.slots : [])
       for (const key of new Set(this.#view.tasksOfSlot(serviceId, slot).map(slotKey))) this.#refreshSilent(key)
+  }
+
+  /** Reads all tasks, because those of a removed service may still run. */
+  #copyChanged(stack: StoreEvent['old']): void {
+    if (stack?.kind !== 'stack') return
+    for (const { id, serviceLabels } of this.#view.list('task'))
+      if (serviceLabels[STACK_LABEL] === stack.name) this.#refreshTask(id)
   }
 
   #refreshSilent(slot: string): void {
@@ -412,6 +421,11 @@ function encryptionOf(object: StoreObject | undefined): string | undefined {
 /** The end point of a silent task says whether its service has other replicas. */
 function replicasOf(object: StoreEvent['old']): number | undefined {
   return object?.kind === 'service' ? object.spec.Mode?.Replicated?.Replicas : undefined
+}
+
+/** undefined for a stack that is no copy */
+function allowsOutside(object: StoreEvent['old']): boolean | undefined {
+  return object?.kind === 'stack' ? object.copy?.AllowsOutside : undefined
 }
 
 function hasCopies(object: StoreEvent['old']): boolean {

@@ -41,6 +41,7 @@ import { isBypassed } from '../tasks/missing-node.ts'
 import { lacksJoiner } from '../tasks/pods.ts'
 import { portNodes } from '../tasks/port-nodes.ts'
 import { getsTraffic, hasEndpoints, isToStop } from '../tasks/serving.ts'
+import { copyByLabels } from '../tasks/stack-copies.ts'
 import { checkedHosts } from './checked-hosts.ts'
 import { externalRoutes } from './data-plane-external.ts'
 import { isJoiningEncryption } from './hello-encryption.ts'
@@ -205,9 +206,15 @@ function endpointRecord(
     ...(network.spec.Ingress && targetsOf(task)),
     ...(network.spec.Ingress && task.httpRole && { httpRole: task.httpRole }),
     ...(routePorts && { routePorts }),
+    ...closureOf(view, task),
     ...silenceOf(view, task),
   }
   return { kind: 'end-point', endpoint }
+}
+
+function closureOf(view: RecordView, { serviceLabels }: Task): Pick<OverlayEndpoint, 'copy' | 'closed'> {
+  const mark = copyByLabels(view, serviceLabels)
+  return mark ? { copy: serviceLabels[STACK_LABEL] ?? '', ...(!mark.AllowsOutside && { closed: true }) } : {}
 }
 
 function targetsOf({ endpoint }: Task): Pick<OverlayEndpoint, 'targets'> {

@@ -14,6 +14,7 @@ import { nodeMeets, taskConstraints, unmetConstraint } from '../tasks/constraint
 import { isReadyAndActive } from '../tasks/slots.ts'
 import { bindSourceFilter } from './bind-source-filter.ts'
 import { composeFolderFilter } from './compose-folder-filter.ts'
+import { copyFilters } from './copy-filters.ts'
 import { diskPressureFilter, isHomeOf } from './disk-pressure-filter.ts'
 import { encryptionWait } from './encryption-wait.ts'
 import type { Filter, SharedFilter } from './filter.ts'
@@ -230,10 +231,15 @@ function encryption(task: Task, isEncrypted: (networkId: string) => boolean): Sh
 export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const isNext = startsAfterOthers(view, task)
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
-  const filters = filtersFor(task, (networkId) => usesWireguard(view, networkId), roomOn)
+  const filters = sharedFilters(view, task, roomOn)
   // A job waits for its data even on nodes that its constraints exclude, so that reason comes first.
   const all = [composeFolderFilter(view, task) ?? [], sharedBindFilter(view, task) ?? [], filters].flat()
   return withHome(all, (nodeId) => isHomeOf(view, task, nodeId)).concat(ownerFilter(view, task))
+}
+
+/** `filtersFor`, with all that the store says about the task's networks and stack. */
+export function sharedFilters(view: StoreView, task: Task, roomOn?: RoomOn): readonly SharedFilter[] {
+  return [...filtersFor(task, (networkId) => usesWireguard(view, networkId), roomOn), ...copyFilters(view, task)]
 }
 
 export function withHome(filters: readonly Filter[], isHome: (nodeId: string) => boolean): readonly Filter[] {

@@ -10,7 +10,8 @@ import { compareText } from '../../lib/text/compare-text.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { MoveUnderWay } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
-import { filtersFor, passes } from '../placement/filters.ts'
+import type { SharedFilter } from '../placement/filter.ts'
+import { passes } from '../placement/filters.ts'
 import { MAX_FAILURES, type NodeInfo } from '../placement/node-info.ts'
 import { spreadLabels } from '../placement/placement.ts'
 import { labelOf } from '../tasks/constraint.ts'
@@ -28,7 +29,7 @@ export interface MoveRequest {
   readonly tasks: readonly Task[]
   /** ids of the target nodes; empty: any node */
   readonly onto: readonly string[]
-  readonly isEncrypted: (networkId: string) => boolean
+  readonly filtersOf: (task: Task) => readonly SharedFilter[]
   readonly nowMs: number
 }
 
@@ -136,11 +137,11 @@ export class Balance {
   }
 
   #places(
-    { onto, isEncrypted, nowMs }: MoveRequest,
+    { onto, filtersOf, nowMs }: MoveRequest,
     first: Task,
     hasTask: (nodeId: string) => boolean,
   ): readonly Place[] {
-    const filters = filtersFor(first, isEncrypted)
+    const filters = filtersOf(first)
     const labels = spreadLabels(first)
     const places = new Map<string, Place>()
     const branches = new Map<string, Branch>()

@@ -5,7 +5,7 @@ import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { isRebalancing, rebalanceProgress } from '../orchestrator/rebalance-run.ts'
 import type { ClusterMap } from '../placement/cluster-map.ts'
-import { usesWireguard } from '../placement/filters.ts'
+import { sharedFilters } from '../placement/filters.ts'
 import type { StoreView } from '../store/types.ts'
 import { Balance, type Move } from './rebalance-moves.ts'
 import { movableTasks, obstacleOf } from './rebalance-rules.ts'
@@ -48,7 +48,7 @@ export function* planMoves(
     const moves: Move[] = []
     let tasks = excluded === undefined ? movableTasks(view, service) : []
     while (moves.length < MAX_MOVES) {
-      const move = balance.next({ tasks, onto, isEncrypted: (id) => usesWireguard(view, id), nowMs })
+      const move = balance.next({ tasks, onto, filtersOf: (task) => sharedFilters(view, task), nowMs })
       if (!move) break
       balance.begin(move)
       tasks = tasks.filter((task) => task.id !== move.task.id)

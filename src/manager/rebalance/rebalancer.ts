@@ -2,7 +2,7 @@
 // or a move has failed. A move only asks a task to leave for another node, and the orchestrator replaces it in its turn. All state is in
 // the store. The controller has a single key, because one pass handles all rebalancings.
 
-import type { Rebalance, Service } from '../../api/objects.ts'
+import type { Rebalance, Service, Task } from '../../api/objects.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { formatTime, parseTime } from '../../lib/time/clock.ts'
 import { type Controller, type Decision, NOTHING, type ReconcileContext } from '../loop/controller.ts'
@@ -16,7 +16,7 @@ import {
   rebalanceProgress,
 } from '../orchestrator/rebalance-run.ts'
 import { ClusterMap } from '../placement/cluster-map.ts'
-import { usesWireguard } from '../placement/filters.ts'
+import { sharedFilters } from '../placement/filters.ts'
 import { type Change, type StoreEvent, type StoreView, updateTo } from '../store/types.ts'
 import { askToLeave } from '../tasks/leaving.ts'
 import { updateSettings } from '../tasks/service-settings.ts'
@@ -185,7 +185,7 @@ class Pass {
   #begin(service: Rebalanced, { underWay }: RebalanceProgress, balance: Balance): void {
     const { rebalance: run } = service
     const { nowMs, random } = this.#context
-    const isEncryptedHere = (networkId: string) => usesWireguard(this.#view, networkId)
+    const filtersOf = (task: Task) => sharedFilters(this.#view, task)
     let tasks = movableTasks(this.#view, service)
     if (run.begun > 2 * tasks.length + SPARE_MOVES) {
       this.#end(service, 'stopped', `${run.begun} moves have not spread it evenly: something moves its tasks back`)
@@ -198,7 +198,7 @@ class Pass {
       moveOrder(service) === 'stop-first' ? updateSettings(service.spec.UpdateConfig).parallelism : Infinity
     const turns = parallelism - underWay.filter(({ stage }) => stage === 'starting').length
     while (this.#places < run.atOnce && begun < turns) {
-      const move = balance.next({ tasks, onto: run.onto, isEncrypted: isEncryptedHere, nowMs })
+      const move = balance.next({ tasks, onto: run.onto, filtersOf, nowMs })
       if (!move) break
       const carried = carriedVolumes(this.#view, move.task, move.toNodeId)
       balance.begin(move)

@@ -16,14 +16,13 @@ import {
   diskPressure,
   type Explanation,
   explain,
-  filtersFor,
   filtersOfSlot,
   firstRefusing,
   firstReportedCause,
   passes,
   refusalOf,
+  sharedFilters,
   Tally,
-  usesWireguard,
 } from '../placement/filters.ts'
 import { folderPreferences, logPreference } from '../placement/folder-preferences.ts'
 import { formerNodePreference } from '../placement/former-node.ts'
@@ -76,7 +75,6 @@ export class PlacementPass {
   readonly #volumes: VolumePlacement
   readonly #isProposed: (name: string) => boolean
   readonly #nowMs: number
-  readonly #isEncrypted: (networkId: string) => boolean
 
   constructor(
     map: ClusterMap,
@@ -91,7 +89,6 @@ export class PlacementPass {
     this.#view = view
     this.#context = context
     this.#nowMs = context.nowMs
-    this.#isEncrypted = (networkId) => usesWireguard(view, networkId)
   }
 
   run(tasks: readonly Task[]): void {
@@ -156,7 +153,7 @@ export class PlacementPass {
       return
     }
     this.#replaced = replacedTasks(tasks)
-    const shared = filtersFor(first, this.#isEncrypted)
+    const shared = sharedFilters(this.#view, first)
     const needsRoom = shared.some(({ dependsOnTasks }) => dependsOnTasks)
     const isSingle = (task: Task): boolean => nodesToRetry(task).length > 0 || (needsRoom && this.#hasOwnRoom(task))
     const singles = new Set(group.filter(isSingle))

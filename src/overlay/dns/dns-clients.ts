@@ -2,12 +2,14 @@
 // query's source address identifies the container. Containers cannot fake this address: the data plane's
 // rules drop such packets.
 
+import type { OverlayEndpoint } from '../../api/networks/data-plane.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { formatAddress, parseAddress } from '../../lib/ip/cidr.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { EngineContainers } from '../driver/engine-containers.ts'
 import { type EngineContainer, type EngineNames, parseLink } from '../driver/engine-names.ts'
 import { RESOLVER_ADDRESS } from '../kernel/container-resolver.ts'
+import { type Closure, closureOf } from '../records/copy-closure.ts'
 import { DNS_ADDRESS } from '../records/data-plane-config.ts'
 import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import type { Link, NameScope, OwnAnswer } from './answer.ts'
@@ -23,6 +25,8 @@ export interface DnsClient extends NameScope {
   readonly containerId: string
   /** Whether queries for names outside the cluster are forwarded. False for containers that cannot reach the outside. */
   readonly forwards: boolean
+  /** Set for a task of a closed copy of a stack. */
+  readonly closure?: Closure | undefined
   /** Name servers for names outside the cluster; empty: the host's name servers. */
   readonly nameServers: readonly string[]
   /** Cached answers for names of the cluster, by query. Cleared when the name table changes. */
@@ -83,7 +87,9 @@ export class DnsClients {
   #build(names: EngineNames): Map<string, DnsClient> {
     const state = this.#options.state()
     const containers = groupBy(this.#options.locals(), (local) => local.sandbox || local.endpointId)
-    const tasks = localTasks(state)
+    const own = [...state.endpoints.values()].filter(({ nodeNumber }) => nodeNumber === state.self?.number)
+    const tasks = localTasks(own, state)
+    const recordsOf = groupBy(own, ({ taskId }) => taskId)
     const alike = new Map<string, DnsClient>()
     const byAddress = new Map<string, DnsClient>()
     this.#sandboxes = new Map()
@@ -91,7 +97,10 @@ export class DnsClients {
       const addresses = attachments.flatMap((local) => local.addresses.map(plainAddress))
       const task = addresses.map((address) => tasks.get(address)).find((one) => one !== undefined)
       const isKnownByRecords = task !== undefined && attachments.every(({ others }) => others === undefined)
-      const made = { ...clientOf(attachments, state, names), isKnownByRecords, stack: '', ...task }
+      const closure = attachments.map((local) => closureOf(local, (id) => recordsOf.get(id) ?? [])).find(Boolean)
+      // A query is a datagram to the outside too, and its name can carry data.
+      const closed = closure && { closure, forwards: false }
+      const made = { ...clientOf(attachments, state, names), isKnownByRecords, stack: '', ...task, ...closed }
       const key = JSON.stringify(made)
       const client = alike.get(key) ?? { ...made, answers: new Map() }
       alike.set(key, client)
@@ -107,10 +116,10 @@ export class DnsClients {
 type LocalTask = Pick<NameScope, 'stack' | 'serviceId' | 'startingTaskId'>
 
 /** The tasks on this node, by their addresses. */
-function localTasks({ self, endpoints, services }: DesiredState): ReadonlyMap<string, LocalTask> {
+function localTasks(own: readonly OverlayEndpoint[], { services }: DesiredState): ReadonlyMap<string, LocalTask> {
   const tasks = new Map<string, LocalTask>()
-  for (const { taskId, nodeNumber, serviceId, networkId, addresses, starting } of endpoints.values()) {
-    if (nodeNumber !== self?.number || serviceId === '') continue
+  for (const { taskId, serviceId, networkId, addresses, starting } of own) {
+    if (serviceId === '') continue
     const stack = services.get(`${serviceId}/${networkId}`)?.stack ?? ''
     for (const address of addresses)
       tasks.set(plainAddress(address), { stack, serviceId, startingTaskId: starting ? taskId : undefined })

@@ -341,10 +341,15 @@ export class DnsServer {
   }
 
   /** Name servers to which a container's query is forwarded. Empty: none can be reached, or forwarding is not allowed. */
-  #serversOf({ networkIds, nameServers, forwards }: DnsClient, sandbox: string): readonly NameServer[] {
+  #serversOf({ networkIds, nameServers, forwards, closure }: DnsClient, sandbox: string): readonly NameServer[] {
+    // A server on this node is asked from the gateway's address, so the rules for a closed container would not stop the query.
+    const mayAsk = (address: string): boolean => {
+      const server = closure && this.#clients.find(address)
+      return !server || (closure.copy !== undefined && server.closure?.copy === closure.copy)
+    }
     const own = nameServers.flatMap((server): readonly NameServer[] => {
       const inside = this.#table.findServers(networkIds, server)
-      if (inside) return sandbox === '' ? [] : inside.map((address) => ({ address, sandbox }))
+      if (inside) return sandbox === '' ? [] : inside.filter(mayAsk).map((address) => ({ address, sandbox }))
       // a loopback address means the container itself, which cannot be reached from here
       return forwards && !isLoopback(server) ? [{ address: server }] : []
     })

@@ -77,6 +77,8 @@ export interface LocalAttachment {
   readonly nameServers?: readonly string[]
   /** Set for a task that is also on networks which the engine manages itself. `gateway` means that one of them has the default route. */
   readonly others?: OtherNetworks
+  /** The id of the container's task, if its stack was a copy when the container was created (copy-closure.ts). */
+  readonly copyTaskId?: string
 }
 
 export type OtherNetworks = 'gateway' | 'internal'

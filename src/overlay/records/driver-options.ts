@@ -109,14 +109,19 @@ export function siblingsOf(option: unknown): number {
   return typeof option === 'string' && /^\d{1,2}$/.test(option) ? Number(option) : 1
 }
 
+/** Driver option of a task's end points. Its value becomes `LocalAttachment.copyTaskId`. */
+export const ENDPOINT_COPY_TASK_KEY = 'io.swarmctl.copy-task'
+
 /** Parses an end point's driver options into fields of its LocalAttachment. */
 export function optionsOfLocal(
   options: Readonly<Record<string, unknown>>,
-): Pick<LocalAttachment, 'nameServers' | 'ports' | 'others'> {
+): Pick<LocalAttachment, 'nameServers' | 'ports' | 'others' | 'copyTaskId'> {
   const nameServers = upstreamsOf(options[ENDPOINT_DNS_KEY])
   const ports = portsOf(options[ENDPOINT_PORTS_KEY])
   const others = othersOf(options[ENDPOINT_OTHERS_KEY])
+  const copyTaskId = options[ENDPOINT_COPY_TASK_KEY]
   return {
+    ...(typeof copyTaskId === 'string' && { copyTaskId }),
     ...(nameServers.length > 0 && { nameServers }),
     ...(ports.length > 0 && { ports }),
     ...(others && { others }),

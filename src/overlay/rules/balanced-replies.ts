@@ -15,6 +15,8 @@ import { DATA_PLANE_TABLE } from '../records/data-plane-config.ts'
 export const BALANCED_TABLE = `${DATA_PLANE_TABLE}_balanced`
 /** Map in BALANCED_TABLE from a bridge port to the MAC of the network's gateway, which is also the MAC of the bridge. */
 export const GATEWAY_MACS = 'gateways'
+/** Set in BALANCED_TABLE of the bridge ports of closed containers on overlays (closed-rules.ts). */
+export const CLOSED_PORTS = 'closed_ports'
 
 /**
  * Marks tell the bridge table how long to note the packet's connection: LASTING_MARK for established and half-closed TCP
@@ -83,7 +85,11 @@ export function balancedTable(): string {
   ${keySet(4)}
   ${keySet(6)}
   map ${GATEWAY_MACS} { type ifname : ether_addr; }
+  set ${CLOSED_PORTS} { type ifname; }
+  set closed4 { type ipv4_addr; }
+  set closed6 { type ipv6_addr; }
   chain prerouting { type filter hook prerouting priority -200; policy accept; }
+  chain closed { }
   chain answer { }
   chain up { }
   chain output { type filter hook output priority 0; policy accept; }
@@ -91,11 +97,14 @@ export function balancedTable(): string {
 flush table ${ref}
 table ${ref} {
   chain prerouting {
+    iifname @${CLOSED_PORTS} goto closed
     # to this node itself, broadcast and multicast
     meta pkttype != other accept
+    ip daddr @closed4 goto closed
     ${ofReply(4)} @balanced4 goto answer
     # a shortcut for the most common packets, which no rule below would change
     ip frag-off & 0x3fff == 0 tcp flags & (syn | ack) != syn accept
+    ip6 daddr @closed6 goto closed
     ${ofReply(6)} @balanced6 goto answer
     # a new direct connection to a task from a client port that was noted before: its replies must not be translated
     ${both((family) => `tcp flags & (syn | ack) == syn ${forget(family)}`)}
@@ -109,6 +118,15 @@ table ${ref} {
     icmpv6 type { echo-reply, destination-unreachable, packet-too-big, time-exceeded, parameter-problem } goto up
     meta l4proto { icmp, icmpv6 } accept
     ether type { ip, ip6 } goto up
+  }
+
+  # From or to a closed container: the routed rules decide about all but the search for neighbours.
+  chain closed {
+    ether type arp accept
+    icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept
+    meta pkttype { broadcast, multicast } drop
+    jump up
+    drop
   }
 
   chain answer {
@@ -130,6 +148,9 @@ table ${ref} {
   }
 }
 flush map ${ref} ${GATEWAY_MACS}
+flush set ${ref} ${CLOSED_PORTS}
+flush set ${ref} closed4
+flush set ${ref} closed6
 `
 }
 

@@ -18,6 +18,8 @@ import { ACCEPT_PROBES, ACCEPT_TRIALS, PROBE_CHAINS, RECEIVE_PROBES } from './pr
 
 /** Name of the chain that refuses connections if no task can take them. */
 export const REFUSE_CHAIN = 'refuse'
+/** Name of the chain that lets a closed container do nothing but answer (closed-rules.ts). */
+export const CLOSED_CHAIN = 'closed'
 /** Name of the chain that gives a client the gateway's address. */
 export const MASQUERADE_CHAIN = 'hide_client'
 /** Names of counters in the inet table. */
@@ -84,6 +86,9 @@ ${memberMaps()}
   # gateway addresses of containers that are on internal networks only
   set confined4 { type ipv4_addr; }
   set confined6 { type ipv6_addr; }
+  # addresses of closed containers, with a chain that knows whom they may reach
+  map closed4 { type ipv4_addr : verdict; }
+  map closed6 { type ipv6_addr : verdict; }
   # the link to the host, if the host has no IPv6 address
   set without_ipv6 { type ifname; }
   # gateway addresses of tasks on encrypted networks, reached over WireGuard only
@@ -114,6 +119,12 @@ ${memberMaps()}
   chain ${REFUSE_CHAIN} {
     meta l4proto tcp reject with tcp reset
     reject
+  }
+
+  chain ${CLOSED_CHAIN} {
+    ct direction reply return
+    ct state invalid drop
+    counter name "${ISOLATED_COUNTER}" goto ${REFUSE_CHAIN}
   }
 
   ${PROBE_CHAINS}
@@ -174,6 +185,9 @@ ${memberMaps()}
     ct direction original ip6 daddr @draining6
     ct direction reply ip6 saddr @draining6
     iifname . oifname @overlays goto within
+    # Before the rule for established connections, so that those end when a running copy is closed.
+    iifname "${GATEWAY_BRIDGE}" ip saddr vmap @closed4
+    iifname "${GATEWAY_BRIDGE}" ip6 saddr vmap @closed6
     # Nothing else enters an overlay, even while its route to the outside is missing.
     oifname . oifname @overlays counter name "${ISOLATED_COUNTER}" drop
     iifname "${GATEWAY_TUNNEL}" jump clear
@@ -198,8 +212,13 @@ ${memberMaps()}
 
   ${hopLimitChains(up)}
 
-  # Between containers of one network: connections to virtual addresses and their replies.
+  # Between containers of one network: connections to virtual addresses and their replies, and all packets of closed containers.
   chain within {
+    ip saddr vmap @closed4
+    ip6 saddr vmap @closed6
+    # A connection from before the closing was not tracked, so the closed container may have opened it.
+    ct state new tcp flags & syn == 0 ip daddr vmap @closed4
+    ct state new tcp flags & syn == 0 ip6 daddr vmap @closed6
     ${noteBalanced()}
   }
 

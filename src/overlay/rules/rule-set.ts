@@ -6,9 +6,11 @@ import { isDeepStrictEqual } from 'node:util'
 import type { DataPlaneKey, OverlayEndpoint, OverlayNetwork, OverlayService } from '../../api/networks/data-plane.ts'
 import { atOnce, type Steps } from '../../lib/async/slices.ts'
 import { SetMap } from '../../lib/collections/set-map.ts'
+import { closureOf } from '../records/copy-closure.ts'
 import { type DataPlaneConfig, gatewayIpv6, gatewayNetwork } from '../records/data-plane-config.ts'
-import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
+import { type DesiredState, EGRESS_NETWORK_ID, type LocalAttachment } from '../records/desired-state.ts'
 import { clientsFragment } from './client-rules.ts'
+import { closedFragment } from './closed-rules.ts'
 import { dataPlaneTables } from './data-plane-tables.ts'
 import { endingOf, isGone } from './ending.ts'
 import { endedFlows, flowsAfterChange, staleFlows, targets } from './flows-to-flush.ts'
@@ -73,6 +75,8 @@ export class RuleSet {
   readonly #endpointsOfService = new SetMap()
   /** End points by task, only for tasks on this node. */
   readonly #endpointsOfTask = new SetMap()
+  /** End points of the tasks of copies, by `copyKey`. */
+  readonly #endpointsOfCopy = new SetMap()
   readonly #servicesOfNetwork = new SetMap()
 
   constructor(options: RuleSetOptions) {
@@ -101,6 +105,7 @@ export class RuleSet {
       'networks',
       'links',
       'tracking',
+      'closed',
       'unused-port',
       ...[...state.peers.keys()].map(peerId),
     ])
@@ -150,16 +155,13 @@ export class RuleSet {
 
   attach(state: DesiredState, ...locals: readonly LocalAttachment[]): RuleChange {
     for (const local of locals) this.#locals.set(local.endpointId, local)
-    return this.#update(
-      state,
-      locals.map(({ endpointId }) => localId(endpointId)),
-    )
+    return this.#update(state, locals.flatMap(idsOfLocal))
   }
 
   detach(state: DesiredState, endpointId: string): RuleChange {
     const local = this.#locals.get(endpointId)
     this.#locals.delete(endpointId)
-    const change = this.#update(state, [localId(endpointId)])
+    const change = this.#update(state, local ? idsOfLocal(local) : [localId(endpointId)])
     if (!local || state.networks.get(local.networkId)?.ingress === false) return change
     const left = this.#localAddresses(local).map((address): FlowFlush => ({ kind: 'left', address }))
     return { ...change, flows: [...change.flows, ...left] }
@@ -226,7 +228,13 @@ export class RuleSet {
     this.#endpoints.clear()
     this.#services.clear()
     this.#locals.clear()
-    for (const index of [this.#endpointsOfService, this.#endpointsOfTask, this.#servicesOfNetwork]) index.clear()
+    for (const index of [
+      this.#endpointsOfService,
+      this.#endpointsOfTask,
+      this.#endpointsOfCopy,
+      this.#servicesOfNetwork,
+    ])
+      index.clear()
     for (const local of locals) this.#locals.set(local.endpointId, local)
   }
 
@@ -269,9 +277,7 @@ export class RuleSet {
           ...[...this.#endpoints].flatMap(([id, { networkId }]) =>
             networkId === key.id ? this.#idsOfEndpoint(state, id) : [],
           ),
-          ...[...this.#locals.values()]
-            .filter(({ networkId }) => networkId === key.id)
-            .map((local) => localId(local.endpointId)),
+          ...[...this.#locals.values()].filter(({ networkId }) => networkId === key.id).flatMap(idsOfLocal),
         ]
       case 'end-point': {
         const before = this.#idsOfEndpoint(state, key.id)
@@ -305,6 +311,8 @@ export class RuleSet {
     if (endpoint.httpRole) ids.push(`http ${key}`)
     if (endpoint.encrypted) ids.push(`sealed ${key}`, 'unused-port')
     if (endpoint.nodeNumber === self?.number) ids.push(`task ${endpoint.taskId}`)
+    // The link of a task of a promoted copy still waits for the task's record.
+    if (endpoint.copy !== undefined || endpoint.nodeNumber === self?.number) ids.push('closed')
     return ids
   }
 
@@ -313,11 +321,13 @@ export class RuleSet {
     if (old) {
       this.#endpointsOfService.delete(serviceKey(old), key)
       this.#endpointsOfTask.delete(old.taskId, key)
+      if (old.copy !== undefined) this.#endpointsOfCopy.delete(copyKey(old.copy, old.networkId), key)
       this.#endpoints.delete(key)
     }
     if (!endpoint) return
     this.#endpoints.set(key, endpoint)
     this.#endpointsOfService.add(serviceKey(endpoint), key)
+    if (endpoint.copy !== undefined) this.#endpointsOfCopy.add(copyKey(endpoint.copy, endpoint.networkId), key)
     if (endpoint.nodeNumber === self?.number) this.#endpointsOfTask.add(endpoint.taskId, key)
   }
 
@@ -376,6 +386,8 @@ export class RuleSet {
         const { chains, elements } = hostPortsFragment(this.#options.config, local, this.#served)
         return { ...secured, chains, elements: [...secured.elements, ...elements] }
       }
+      case 'closed':
+        return this.#deriveClosed(state)
       case 'drain':
         return addressFragment('draining', this.#draining.get(key) ?? [])
       default:
@@ -402,6 +414,17 @@ export class RuleSet {
     })
   }
 
+  #deriveClosed({ networks }: DesiredState): Fragment {
+    const records = (keys: Iterable<string>) => [...keys].flatMap((key) => this.#endpoints.get(key) ?? [])
+    const links = [...this.#locals.values()].flatMap((local) => {
+      const closure = closureOf(local, (taskId) => records(this.#endpointsOfTask.of(taskId)))
+      if (!closure) return []
+      const isRouted = local.networkId === EGRESS_NETWORK_ID || networks.get(local.networkId)?.ingress
+      return [{ ...closure, local, routed: isRouted ? this.#localAddresses(local) : undefined }]
+    })
+    return closedFragment(links, (copy, networkId) => records(this.#endpointsOfCopy.of(copyKey(copy, networkId))))
+  }
+
   /** The rules that depend on all networks of a task. It cannot reach the outside if all of its overlays are internal. */
   #deriveTask(state: DesiredState, taskId: string): Fragment {
     const overlays = [...this.#endpointsOfTask.of(taskId)]
@@ -416,10 +439,15 @@ export class RuleSet {
 
 const endpointKey = ({ taskId, networkId }: OverlayEndpoint): string => `${taskId}/${networkId}`
 const serviceKey = ({ serviceId, networkId }: OverlayEndpoint): string => `${serviceId}/${networkId}`
+const copyKey = (copy: string, networkId: string): string => `${copy}/${networkId}`
 const peerId = (nodeId: string): FragmentId => `peer ${nodeId}`
 const serviceId = (key: string): FragmentId => `service ${key}`
 const localId = (endpointId: string): FragmentId => `local ${endpointId}`
 const drainId = (taskId: string): FragmentId => `drain ${taskId}`
+
+function idsOfLocal({ endpointId, copyTaskId }: LocalAttachment): readonly FragmentId[] {
+  return copyTaskId === undefined ? [localId(endpointId)] : [localId(endpointId), 'closed']
+}
 
 function orderOf(before: readonly Fragment[], after: readonly Fragment[]): Pick<RuleChange, 'first'> {
   const published = (fragments: readonly Fragment[]): ReadonlySet<string> =>

@@ -12,6 +12,7 @@ import { EGRESS_LINK_PREFIX, LINK_NAME_KEY } from '../../overlay/driver/link-nam
 import { EGRESS_NETWORK_ID, type HostModePort } from '../../overlay/records/desired-state.ts'
 import {
   EGRESS_NETWORK_NAME,
+  ENDPOINT_COPY_TASK_KEY,
   ENDPOINT_DNS_KEY,
   ENDPOINT_OTHERS_KEY,
   ENDPOINT_PORTS_KEY,
@@ -93,8 +94,13 @@ export interface NetworkNeeds {
   readonly isOnOpenOverlay?: boolean
   /** True for a task's container. It never changes its networks, so the data plane can be told about all of them in advance. */
   readonly isTask?: boolean
+  /** see `LocalAttachment.copyTaskId` */
+  readonly copyTaskId?: string | undefined
   readonly publishesOnHost: boolean
-  /** Host-mode ports. The data plane publishes them if the container is on the ingress network; otherwise a bridge of the engine does. */
+  /**
+   * Host-mode ports. The data plane publishes them if the container is on the ingress network, or belongs to a copy of a stack. Otherwise a
+   * bridge of the engine does, through which a closed copy would reach the outside.
+   */
   readonly ports?: readonly HostModePort[]
   /** the container's own name servers (`--dns`) */
   readonly nameServers: readonly string[]
@@ -119,6 +125,7 @@ export function containerNetworks(
       networks,
       others: predefinedNetworks(resolved),
       isTask: true,
+      copyTaskId: task.isOfCopy && task.id,
       publishesOnHost: hostPorts(task).length > 0,
       ports,
       nameServers: task.spec.ContainerSpec?.DNSConfig?.Nameservers ?? [],
@@ -184,9 +191,10 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   })
   const onIngress = places.some(({ network }) => network.spec.Ingress)
   const isInternal = !needs.isOnOpenOverlay && places.every(({ network }) => network.spec.Internal)
-  const ports = onIngress ? (needs.ports ?? []) : []
-  const publishes = !isInternal && !onIngress && needs.publishesOnHost
   const hasOther = others.length > 0
+  const hasOurPorts = onIngress || (needs.copyTaskId !== undefined && !isInternal && !hasOther)
+  const ports = hasOurPorts ? (needs.ports ?? []) : []
+  const publishes = !isInternal && !hasOurPorts && needs.publishesOnHost
   const egress = !onIngress && !isInternal && !publishes && !hasOther
   const own = [...(egress ? [egressNetwork(facts)] : []), ...(publishes && !hasOther ? [PORTS_NETWORK] : [])]
   const overlays = places.filter(({ network }) => !network.spec.Ingress)
@@ -194,6 +202,7 @@ function overlaysFor(needs: NetworkNeeds, nodeLocal: readonly string[], facts: D
   const shown = hasOwnLink ? overlays : places
   const isBesideOthers = needs.isTask && (hasOther || nodeLocal.length > 0)
   const common = {
+    ...(needs.copyTaskId && { [ENDPOINT_COPY_TASK_KEY]: needs.copyTaskId }),
     ...(needs.nameServers.length > 0 && { [ENDPOINT_DNS_KEY]: upstreamsOption(needs.nameServers) }),
     ...(isBesideOthers && { [ENDPOINT_OTHERS_KEY]: hasOther ? 'gateway' : 'internal' }),
   }

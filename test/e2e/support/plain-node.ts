@@ -343,7 +343,13 @@ export class PlainNode {
   }
 
   /** Adds a container's interface on a network. The one on the ingress network has the default routes. */
-  attach(place: Place, network: OverlayNetwork, addresses: readonly string[], device: string): LocalAttachment {
+  attach(
+    place: Place,
+    network: OverlayNetwork,
+    addresses: readonly string[],
+    device: string,
+    copyTaskId?: string,
+  ): LocalAttachment {
     const serial = String(this.locals.length + 1).padStart(11, '0')
     const endpointId = `${serial}${'f'.repeat(53)}`
     const local: LocalAttachment = {
@@ -352,6 +358,7 @@ export class PlainNode {
       networkId: network.id,
       mac: endpointMac(addresses),
       addresses,
+      ...(copyTaskId && { copyTaskId }),
     }
     const [inner, outer] = [containerPort(endpointId), bridgePort(endpointId)]
     this.host.ip(

@@ -34,8 +34,13 @@ export const serviceRecord = (service: OverlayService): DataPlaneRecord => ({ ki
 export const endpointRecord = (one: OverlayEndpoint): DataPlaneRecord => ({ kind: 'end-point', endpoint: one })
 
 /** A container's data plane records: its attachments to its own network and to the ingress network. */
-export function placesOf(made: Container, serviceId: string, serving = true): readonly DataPlaneRecord[] {
-  const common = { taskId: made.taskId, nodeNumber: made.node.number, serviceId, serving }
+export function placesOf(
+  made: Container,
+  serviceId: string,
+  serving = true,
+  more: Partial<OverlayEndpoint> = {},
+): readonly DataPlaneRecord[] {
+  const common = { taskId: made.taskId, nodeNumber: made.node.number, serviceId, serving, ...more }
   return [
     endpointRecord(endpoint({ ...common, networkId: made.network.id, addresses: made.addresses })),
     endpointRecord(endpoint({ ...common, networkId: ingress.id, addresses: [made.gateway] })),
@@ -89,13 +94,14 @@ export class PlainWorld {
   }
 
   /** On one overlay and the ingress network. @param last the last number of all its addresses */
-  container(taskId: string, node: PlainNode, network: OverlayNetwork, last: number): Container {
+  container(taskId: string, node: PlainNode, network: OverlayNetwork, last: number, isOfCopy = false): Container {
     const place = this.place(taskId)
     const octet = network === front ? 1 : 2
     const addresses = [`10.0.${octet}.${last}`, `fd00:${octet}::${last}`] as const
     const gateway = (gatewayBlock(node.config, ingress, node.number)?.address ?? '').replace(/\.\d+$/, `.${last}`)
-    node.attach(place, network, addresses, 'eth0')
-    node.attach(place, ingress, [gateway], 'eth1')
+    const copyTaskId = isOfCopy ? taskId : undefined
+    node.attach(place, network, addresses, 'eth0', copyTaskId)
+    node.attach(place, ingress, [gateway], 'eth1', copyTaskId)
     for (const other of this.nodes) {
       if (other !== node && this.#hasOverlays(other)) other.know(network, addresses, node.number)
     }

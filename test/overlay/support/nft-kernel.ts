@@ -47,7 +47,7 @@ export class NftKernel {
     }
     const [verb, what, family, table, name, ...rest] = line.split(' ')
     const key = `${where}${family} ${table} ${name}`
-    if (verb === 'flush' && what === 'map') {
+    if (verb === 'flush' && (what === 'map' || what === 'set')) {
       this.sets.delete(key)
       return
     }

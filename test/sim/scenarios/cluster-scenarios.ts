@@ -7,6 +7,7 @@ import type { Program } from '../cluster/cluster-programs.ts'
 import { BACKUP_SCENARIOS } from './scenario-backups.ts'
 import { BIND_SCENARIOS } from './scenario-binds.ts'
 import { COMPOSE_SCENARIOS } from './scenario-compose.ts'
+import { COPY_SCENARIOS } from './scenario-copies.ts'
 import { EXTERNAL_SCENARIOS } from './scenario-external.ts'
 import { FIRST_START_SCENARIOS } from './scenario-first-starts.ts'
 import { FLOOR_SCENARIOS } from './scenario-floor.ts'
@@ -37,6 +38,7 @@ const WITHOUT_RELEASES = {
   ...HOSTNAME_SCENARIOS,
   ...COMPOSE_SCENARIOS,
   ...PORT_SCENARIOS,
+  ...COPY_SCENARIOS,
 }
 const WITH_RELEASES = { ...FIRST_START_SCENARIOS, ...RELEASE_SCENARIOS, ...SERVER_STEP_SCENARIOS, ...BACKUP_SCENARIOS }
 const SCENARIOS = { ...WITHOUT_RELEASES, ...WITH_RELEASES, ...EXTERNAL_SCENARIOS, ...FLOOR_SCENARIOS }

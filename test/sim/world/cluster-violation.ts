@@ -32,6 +32,8 @@ export type ClusterProperty =
   | 'depends_on'
   | 'a name leads outside only after the last task'
   | 'an external service keeps its host name'
+  | 'a closed copy reaches nothing outside'
+  | 'an open copy reaches the outside'
   | 'no automatic rollback changes the outside host'
   | 'a service returns to its volume'
   | 'a joiner runs only in the network of its owner'

@@ -39,11 +39,13 @@ import { limitedPortLines } from '../../problems/closed-ports.ts'
 import { lateWriteLines } from '../../problems/late-write-hints.ts'
 import { refusedHosts } from '../../problems/refused-hosts.ts'
 import { type EvaluatedSlot, isLoop, loopText, slotConditions } from '../../problems/slot-conditions.ts'
+import { wholeView } from '../../rbac/scoped-view.ts'
 import type { StoreView } from '../../store/types.ts'
 import { asJob } from '../../tasks/job-runs.ts'
 import { shouldRestart } from '../../tasks/restart-policy.ts'
 import { isGlobal, isJob, jobSize, replicas } from '../../tasks/service-settings.ts'
 import { awaitsNode, hasEnded, hasNoNode, isLive, isOlder, isRunning, isStarting, newest } from '../../tasks/slots.ts'
+import { copyByLabels } from '../../tasks/stack-copies.ts'
 import { volumeLines } from '../../volumes/advice/problems.ts'
 import { volumeWaitReason } from '../../volumes/placement/task-wait-lines.ts'
 import { whyRoutes } from '../routes/routes.ts'
@@ -120,6 +122,7 @@ export function whyService(
     ...forcedStops(view, tasks),
     ...[roleLine(view, service.spec) ?? [], failoverLine(view, service.spec) ?? []].flat(),
     ...unresumedLines(view, service),
+    ...closedCopy(view, service),
   ]
   const waits = [
     ...job.waits,
@@ -158,6 +161,14 @@ function nowText(service: Service, tasks: readonly Task[], slots: readonly Evalu
   }
   const wanted = isGlobal(service.spec) ? 'one on each node that may run it' : `${replicas(service.spec)}`
   return `${running} running of ${wanted}${update}`
+}
+
+/** A program sees only "connection refused", or a name that does not resolve. */
+function closedCopy(view: StoreView, { spec: { Labels } }: Service): readonly string[] {
+  if (copyByLabels(wholeView(view), Labels)?.AllowsOutside !== false) return []
+  return [
+    `its stack ${Labels?.[STACK_LABEL]} is a copy, whose tasks reach no address and resolve no name outside it; deploy it with --allow-outside to allow that`,
+  ]
 }
 
 /** The lines about the service's volumes. Volumes with more to report come first, because only the first few are shown. */

@@ -10,7 +10,7 @@ import type { VolumeSlot } from '../../../api/volumes/record.ts'
 import { compareText } from '../../../lib/text/compare-text.ts'
 import { type NewTask, newTask } from '../../orchestrator/new-task.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
-import { filtersFor, refusalOf, usesWireguard, withHome } from '../../placement/filters.ts'
+import { refusalOf, sharedFilters, withHome } from '../../placement/filters.ts'
 import { asAssigned, rankNodes } from '../../scheduler/rank-nodes.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import { unchanged } from '../../store/unchanged.ts'
@@ -149,7 +149,7 @@ function tasksRefusal(
   const info = nodeInfoOf({ ...withFolders(node, volumes), status: { ...node.status, state: 'ready' } }, view)
   for (const task of arrivingTasks(view, volumes, nodeId)) info.put(asAssigned(task, nodeId))
   for (const task of tasks) {
-    const filters = filtersFor(task, (id) => usesWireguard(view, id))
+    const filters = sharedFilters(view, task)
     const refusal = refusalOf(
       withHome(filters, () => hasData),
       info,

@@ -1,0 +1,31 @@
+// Keeps the tasks of a copy of a stack (api/stacks/stack-copy.ts) from starting where nothing could close them.
+
+import { LEVELS } from '../../api/feature-levels.ts'
+import type { Task } from '../../api/objects.ts'
+import { countText } from '../../lib/text/count-text.ts'
+import type { StoreView } from '../store/types.ts'
+import { copyByLabels } from '../tasks/stack-copies.ts'
+import { wayOutside } from '../tasks/way-outside.ts'
+import type { SharedFilter } from './filter.ts'
+
+const TOO_OLD = 'swarmd too old for a copy of a stack'
+
+/** It applies to an open copy too, so that closing it need not move a task. */
+const NEW_ENOUGH: SharedFilter = {
+  check: ({ node }) => (node.olderLevel ?? Infinity) >= LEVELS.stackCopies,
+  asks: TOO_OLD,
+  what: TOO_OLD,
+  explain: (nodes) => `${TOO_OLD} on ${countText(nodes, 'node')}`,
+  detail: () => 'it could not keep the task from reaching the outside; upgrade it',
+  dependsOnTasks: false,
+}
+
+export function copyFilters(view: StoreView, { serviceLabels, spec }: Task): readonly SharedFilter[] {
+  const copy = copyByLabels(view, serviceLabels)
+  if (!copy) return []
+  // Requests with such a spec are refused. But the leader's own rollback of a failed update can bring back one from before the closing.
+  const way = copy.AllowsOutside ? undefined : wayOutside(view, serviceLabels, spec)
+  if (!way) return [NEW_ENOUGH]
+  const what = `its stack is a copy, and without --allow-outside no task runs that ${way.does}`
+  return [{ check: () => false, asks: what, what, explain: () => what, dependsOnTasks: false }]
+}
