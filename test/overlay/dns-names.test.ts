@@ -491,6 +491,19 @@ t.test("a short name means the service of the asker's own stack", async (t) => {
   t.same([from('blog', 'sql'), from('blog', 'db.front')], [both, both], 'a shared alias stays shared')
 })
 
+t.test('a name that a copy shares with another stack means the copy only to its own tasks', async (t) => {
+  const api = (stack: string, address: string, more: Partial<OverlayService> = {}) =>
+    service({ serviceId: stack, name: `${stack}_api`, aliases: ['rest'], stack, virtualIps: [address], ...more })
+  const world = new World(api('staging', '10.0.1.30', { copy: 'staging' }))
+  const from = (stack: string) => {
+    world.scope = { ...world.scope, stack }
+    return world.ask('rest')
+  }
+  t.same(from('edge'), ['10.0.1.30'])
+  world.set(api('shop', '10.0.1.20'))
+  t.same(['edge', '', 'shop', 'staging'].flatMap(from), ['10.0.1.20', '10.0.1.20', '10.0.1.20', '10.0.1.30'])
+})
+
 t.test('all.tasks.NAME has the tasks that are not healthy yet, but none that stops', async (t) => {
   const task = (slot: number, fields: Partial<OverlayEndpoint>) =>
     endpoint({ taskId: `t${slot}`, slot, name: `web.${slot}`, addresses: [`10.0.1.1${slot}`], ...fields })

@@ -281,6 +281,16 @@ t.test('the probes follow the MTU of the own link too, as the overlays do', asyn
   t.same(new Set(spaces.at(-1)?.targets.map(({ mtu }) => mtu)), new Set([1350]))
 })
 
+t.test('a task of a closed copy probes no other stack', async (t) => {
+  const closed = { ...local('front', '/run/docker/netns/closed'), copyTaskId: 'copy' }
+  const sources = (locals: readonly LocalAttachment[]) =>
+    planProbes({ request: { networkIds: ['front'], managers: [] }, state: STATE, locals, namespace: NAMESPACE }).map(
+      ({ namespace }) => namespace,
+    )
+  t.same(sources([closed]), [''])
+  t.same(sources([closed, local('front', '/run/docker/netns/open')]), ['', '/run/docker/netns/open'])
+})
+
 t.test('a conntrack table counts as full from 95% of its limit until it is below 90%', async (t) => {
   const isFull = (entries: number, wasFull: boolean): boolean =>
     tableProblems(

@@ -188,6 +188,8 @@ export interface OverlayService {
   readonly aliases: readonly string[]
   /** the name of the service's stack; undefined for a service without a stack */
   readonly stack?: string
+  /** as `OverlayEndpoint.copy` */
+  readonly copy?: string
   /** IPv4 and IPv6 addresses; empty if the service uses DNS round robin (`dnsrr`) instead */
   readonly virtualIps: readonly string[]
   readonly ports: readonly PublishedPort[]

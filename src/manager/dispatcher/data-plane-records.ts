@@ -285,6 +285,7 @@ function serviceRecord(
       (alias) => !conceded.some((one) => one.kind === 'alias' && one.networkId === networkId && one.alias === alias),
     ),
     ...(spec.Labels?.[STACK_LABEL] && { stack: spec.Labels[STACK_LABEL] }),
+    ...(copyByLabels(view, spec.Labels) && { copy: spec.Labels?.[STACK_LABEL] ?? '' }),
     virtualIps: offeredVirtualIps(service).flatMap((ip) =>
       ip.networkId === networkId ? [addressOnly(ip.address)] : [],
     ),

@@ -162,13 +162,13 @@ export class NameTable {
     if (own.kind !== 'unknown') return own
     let best: Found = UNKNOWN
     for (const zone of zones) {
-      best = better(best, findIn(zone, name, serviceId))
+      best = better(best, findIn(zone, name, serviceId, stack))
       if (leadsSomewhere(best)) return best
     }
     if (best.kind !== 'unknown') return best
     for (const zone of zones) {
       if (zone.suffix !== '' && name.endsWith(zone.suffix)) {
-        best = better(best, findIn(zone, name.slice(0, -zone.suffix.length), serviceId))
+        best = better(best, findIn(zone, name.slice(0, -zone.suffix.length), serviceId, stack))
       }
     }
     return best.kind === 'unknown' ? findExternalHost(zones, name) : best
@@ -362,10 +362,24 @@ function externalAmong(services: readonly ServiceNode[]): Found | undefined {
   return service?.external === undefined ? undefined : { kind: 'external', target: { host: service.external, service } }
 }
 
-function findIn(zone: Zone, name: string, askerId: string): Found {
-  const found = findAmong((each) => zone.services.get(each), name, askerId)
-  const hosts = leadsSomewhere(found) ? undefined : zone.hosts.get(name)
-  return hosts ? member([...hosts]) : found
+function findIn(zone: Zone, name: string, askerId: string, stack: string): Found {
+  const found = findAmong((each) => apartFromCopies(zone.services.get(each), stack), name, askerId)
+  const hosts = leadsSomewhere(found) ? undefined : apartFromCopies(zone.hosts.get(name), stack)
+  return hosts ? member(hosts) : found
+}
+
+/**
+ * A copy of a stack cannot take another stack's name, but another stack can take one of the copy's later. The name then means the copy
+ * only to the copy's own tasks.
+ */
+function apartFromCopies<T extends ServiceNode | EndpointNode>(
+  owners: ReadonlySet<T> | undefined,
+  stack: string,
+): readonly T[] | undefined {
+  if (!owners) return undefined
+  const all = [...owners]
+  const of = (copy: string | undefined): readonly T[] => all.filter(({ record }) => record?.copy === copy)
+  return [of(stack), of(undefined)].find(({ length }) => length > 0) ?? all
 }
 
 /** The host name of an external service counts last, so that it takes no client from anything inside the cluster. */

@@ -7,6 +7,7 @@ import { completeRanges } from '../../api/networks/node-ranges.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { overlayMtu, underlayMtu } from '../kernel/mtu.ts'
+import { closureOf } from '../records/copy-closure.ts'
 import { gatewayBlock, gatewayNetwork } from '../records/data-plane-config.ts'
 import type { DesiredState, LocalAttachment } from '../records/desired-state.ts'
 import { encryptionStage } from '../records/desired-state.ts'
@@ -63,9 +64,14 @@ export function planProbes({ request, state, locals, namespace }: ProbePlanInput
   }
   const byNetwork = groupBy(state.endpoints.values(), ({ networkId }) => networkId)
   for (const network of [...state.networks.values()].sort((a, b) => compareText(a.id, b.id))) {
-    const source = locals.find(({ networkId, sandbox }) => networkId === network.id && sandbox)
+    const all = (byNetwork.get(network.id) ?? []).sort((a, b) => compareText(a.taskId, b.taskId))
+    // A closed container is refused by its own node, which would count as an answer from the other.
+    const closure = (local: LocalAttachment) => closureOf(local, (id) => all.filter(({ taskId }) => taskId === id))
+    const sources = locals.filter(({ networkId, sandbox }) => networkId === network.id && sandbox)
+    const source = sources.find((local) => !closure(local)) ?? sources[0]
     if (network.ingress || !wanted(network.id) || !source?.sandbox) continue
-    const endpoints = (byNetwork.get(network.id) ?? []).sort((a, b) => compareText(a.taskId, b.taskId))
+    const closed = closure(source)
+    const endpoints = all.filter(({ copy }) => !closed || (copy !== undefined && copy === closed.copy))
     const targets = peers.flatMap((peer) => {
       const there = endpoints.filter(({ nodeNumber }) => nodeNumber === peer.number)
       const chosen = there.find(({ serving }) => serving) ?? there[0]
