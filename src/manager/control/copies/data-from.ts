@@ -28,6 +28,7 @@ import { newVolume, updated } from '../../volumes/claims/binding.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { recordedStacks } from '../../volumes/records/volume-users.ts'
 import { busyText } from '../backups/restore.ts'
+import { updateCopy } from '../stacks/change-copy.ts'
 import { checkStackName } from '../stacks/moved-in.ts'
 import { type MaintenanceContext, surveyAll } from '../volumes/volume-maintenance.ts'
 import { type FoundData, findData } from './find-data.ts'
@@ -47,11 +48,9 @@ export async function fillCopy(
   checkRequest(view, rights, names, specs)
   const before = copyOf(view, stack)
   const AllowsOutside = request.AllowsOutside ?? before?.AllowsOutside ?? false
-  if (before?.AllowsOutside && !AllowsOutside) requireClosable(scoped.view, stack)
   const isRepeated = before?.Fill.ID === objectId
   if (before && (isRepeated || before.Fill.State === 'running' || (before.Fill.HasData && !request.Replace))) {
-    if (!DryRun && AllowsOutside !== before.AllowsOutside)
-      await storeMark(context, stack, before, { ...before, AllowsOutside })
+    if (!DryRun) await updateCopy(scoped, stack, { AllowsOutside })
     const State = isRepeated ? 'begun' : before.Fill.State === 'running' ? 'running' : 'kept'
     const Notes = before.Source === source ? [] : [`${stack} has the data of ${before.Source}, not that of ${source}.`]
     return { State, Pairs: before.Fill.Pairs, Notes }
@@ -59,6 +58,7 @@ export async function fillCopy(
   // A node may have a volume that has no record yet.
   await surveyAll(context, Number.MAX_SAFE_INTEGER)
   if (!before) requireUnused(view, stack)
+  if (before?.AllowsOutside && !AllowsOutside) requireClosable(scoped.view, stack)
   checkCopyMounts(scoped.view, stack, { Source: source }, specs)
   checkCopyNetworks(scoped.view, stack, { AllowsOutside }, specs)
   const writer = { wallMs: clock.wallMs(), rights }
@@ -193,14 +193,13 @@ async function storeMark(
   stack: string,
   before: StackCopy | undefined,
   copy: StackCopy,
-  restores: () => readonly Change[] = () => [],
+  restores: () => readonly Change[],
 ): Promise<void> {
   await proposeCurrent(context, (view) => {
     const now = copyOf(view, stack)
     if (now?.Fill.ID !== before?.Fill.ID)
       throw new CodedError('CONFLICT', `another command has just changed ${stack}: repeat this one`)
     if (!now) requireUnused(view, stack)
-    const Fill = now?.Fill.ID === copy.Fill.ID ? now.Fill : copy.Fill
-    return [...storingCopy(view, stack, { ...copy, Fill }, context.random.id(), context.clock.wallMs()), ...restores()]
+    return [...storingCopy(view, stack, copy, context.random.id(), context.clock.wallMs()), ...restores()]
   })
 }

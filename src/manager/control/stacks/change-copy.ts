@@ -6,6 +6,7 @@ import { CodedError } from '../../../lib/errors.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { withState } from '../../cron/settle-due-times.ts'
 import { forbidden } from '../../rbac/rights-of.ts'
+import { requireClosable } from '../../specs/copy-network-checks.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { storingCopy } from '../../store/stack-record.ts'
 import { updateTo } from '../../store/types.ts'
@@ -37,6 +38,7 @@ export async function updateCopy(context: ControlContext, stack: string, request
     const copy = requireSource(context, stack)
     const { AllowsOutside = copy.AllowsOutside } = request
     if (AllowsOutside === copy.AllowsOutside) return undefined
+    if (!AllowsOutside) requireClosable(view, stack)
     return storingCopy(view, stack, { ...copy, AllowsOutside }, context.objectId, context.clock.wallMs())
   })
 }
