@@ -3,7 +3,8 @@
 // a name in UTF-8 is the same text as ever.
 
 import { isUtf8 } from 'node:buffer'
-import { readdirSync, readlinkSync, realpathSync } from 'node:fs'
+import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 
 const ESCAPE = 0xdc00
 const ESCAPED_BYTE = /([\udc80-\udcff])/u
@@ -45,4 +46,10 @@ export function readLink(path: string): string {
 
 export function realPath(path: string): string {
   return decodeName(realpathSync.native(fsPath(path), 'buffer'))
+}
+
+/** Resolves the symbolic links in a path, even if the path does not exist yet. The native call also corrects the letter case. */
+export function withoutLinks(path: string): string {
+  if (existsSync(fsPath(path))) return realPath(path)
+  return path === dirname(path) ? path : join(withoutLinks(dirname(path)), basename(path))
 }

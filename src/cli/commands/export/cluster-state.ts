@@ -46,11 +46,11 @@ export function ownServices({ stack, services }: ClusterState): readonly Service
   )
 }
 
-export function hostnameOf({ nodes }: ClusterState, nodeId: string): string {
-  return nodes.find(({ ID }) => ID === nodeId)?.Description?.Hostname ?? nodeId
+/** undefined if it was removed */
+export function nodeOf({ nodes }: ClusterState, nodeId: string): NodeJson | undefined {
+  return nodes.find(({ ID }) => ID === nodeId)
 }
 
-/** A node that was removed is not. */
-export function isReady({ nodes }: ClusterState, nodeId: string): boolean {
-  return nodes.some(({ ID, Status }) => ID === nodeId && Status?.State === 'ready')
+export function hostnameOf(cluster: ClusterState, nodeId: string): string {
+  return nodeOf(cluster, nodeId)?.Description?.Hostname ?? nodeId
 }

@@ -5,8 +5,9 @@ import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { isExternal } from '../../compose/is-external.ts'
 import { isRemoteContext } from '../../compose/load-build.ts'
 import type { BuildModel } from '../../compose/model.ts'
+import { isReady } from '../cluster/node-state.ts'
 import { withProjectDefaults } from '../up/project-defaults.ts'
-import { type ClusterState, deployedService, isReady } from './cluster-state.ts'
+import { type ClusterState, deployedService } from './cluster-state.ts'
 import type { ReadProject } from './read-project.ts'
 
 export type ImageChoice =
@@ -17,7 +18,7 @@ export type ImageChoice =
 
 /** By the service's key. One that is not deployed has no entry. */
 export function imageChoices(project: ReadProject, cluster: ClusterState): ReadonlyMap<string, ImageChoice> {
-  const ready = cluster.nodes.map(({ ID }) => ID).filter((id) => isReady(cluster, id))
+  const ready = cluster.nodes.filter(isReady).map(({ ID }) => ID)
   const choices = new Map<string, ImageChoice>()
   // This model also has the build of a service that runs the image of another.
   for (const [key, model] of withProjectDefaults(project.stack, project.model).services) {

@@ -15,8 +15,9 @@ import { resolveSource } from '../../../lib/files/local-path.ts'
 import { chosenVolumes } from '../../compose/compose-keys.ts'
 import type { VolumeMountModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
+import { isReady } from '../cluster/node-state.ts'
 import { isOfProject, pathOf, shownPath } from '../up/project-paths.ts'
-import { type ClusterState, type DeployedService, deployedService, isReady } from './cluster-state.ts'
+import { type ClusterState, type DeployedService, deployedService, nodeOf } from './cluster-state.ts'
 import type { ReadProject } from './read-project.ts'
 
 /** A volume, or an absolute path, of one node. */
@@ -153,7 +154,7 @@ function originOf(mount: MountSpec, own: VolumeMountModel | undefined, scene: Sc
     validRecord(
       cluster.volumes.filter(({ Name }) => Name === name),
       scene,
-    )?.NodeID ?? (lastNode && !isReady(cluster, lastNode) ? lastNode : undefined)
+    )?.NodeID ?? (lastNode && !isReady(nodeOf(cluster, lastNode)) ? lastNode : undefined)
   if (nodeId !== undefined) return { kind: 'stored', nodeId, name, subpath, isPerReplica }
   return { kind: project.model.volumes.get(own?.source ?? '')?.external ? 'foreign' : 'empty', name }
 }

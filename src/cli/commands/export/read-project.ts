@@ -1,7 +1,7 @@
 // Reads the project for an export, and finds out whether Compose will read the same from a copy of its folder.
 
-import { basename, dirname, join, resolve } from 'node:path'
-import { realPath } from '../../../lib/files/byte-names.ts'
+import { join, resolve } from 'node:path'
+import { realPath, withoutLinks } from '../../../lib/files/byte-names.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
@@ -82,9 +82,4 @@ export function readProject(found: FoundProject): ReadProject {
     exists: mayExist,
     isPlain,
   }
-}
-
-/** The real path, also if its end is missing. */
-export function withoutLinks(path: string): string {
-  return mayExist(path) ? realPath(path) : join(withoutLinks(dirname(path)), basename(path))
 }

@@ -8,8 +8,9 @@ import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.t
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { PROGRAM } from '../../line/program.ts'
+import { isReady } from '../cluster/node-state.ts'
 import { isUnconfirmed } from '../compose/is-unconfirmed.ts'
-import { type ClusterState, hostnameOf, isReady } from './cluster-state.ts'
+import { type ClusterState, hostnameOf, nodeOf } from './cluster-state.ts'
 import { isSame } from './layout.ts'
 import type { Stored } from './mount-origins.ts'
 
@@ -19,7 +20,7 @@ const UNREADABLE = ['missing', 'unreachable', 'moving', 'restoring']
 export function unreadableData(stored: readonly Stored[], cluster: ClusterState): string | undefined {
   const lines = stored.flatMap((one) => {
     const what = `${printable(one.name)} on ${hostnameOf(cluster, one.nodeId)}`
-    if (!isReady(cluster, one.nodeId)) return `${what}: its node is down`
+    if (!isReady(nodeOf(cluster, one.nodeId))) return `${what}: its node is down`
     const record = cluster.volumes.find(({ NodeID: nodeId, Name: name }) => isSame(one, { nodeId, name }))
     return record && UNREADABLE.includes(record.State) ? `${what}: it is ${record.State}` : []
   })

@@ -6,10 +6,10 @@ import { mkdtempSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { withoutLinks } from '../../../lib/files/byte-names.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { BufferCollector } from '../../../lib/process/buffer-collector.ts'
 import { CliError } from '../../line/cli-error.ts'
-import { withoutLinks } from './read-project.ts'
 
 interface Tar {
   readonly child: ChildProcessWithoutNullStreams

@@ -1,8 +1,8 @@
 // Builds the watch rules from the services' `develop.watch`, with symbolic links resolved and .dockerignore applied.
 
 import { existsSync } from 'node:fs'
-import { basename, dirname, join, resolve } from 'node:path'
-import { realPath } from '../../../../lib/files/byte-names.ts'
+import { join, resolve } from 'node:path'
+import { withoutLinks } from '../../../../lib/files/byte-names.ts'
 import { isInFolder, resolveSource } from '../../../../lib/files/local-path.ts'
 import { isRemoteContext } from '../../../compose/load-build.ts'
 import { loadWatch, type WatchModel } from '../../../compose/load-watch.ts'
@@ -61,12 +61,6 @@ function isBound({ volumes = [] }: ServiceModel, path: string): boolean {
   return volumes.some(
     ({ type, source = '' }) => type === 'bind' && isInFolder(withoutLinks(resolveSource(source)), path),
   )
-}
-
-/** Resolves the symbolic links in a path, even if the path does not exist yet. The native call also corrects the letter case. */
-function withoutLinks(path: string): string {
-  if (existsSync(path)) return realPath(path)
-  return path === dirname(path) ? path : join(withoutLinks(dirname(path)), basename(path))
 }
 
 function dockerignoreOf({ directory, context = '.', dockerfile = 'Dockerfile' }: BuildModel): PathPatterns | undefined {
