@@ -8,7 +8,7 @@ import { overlaps } from '../../api/mounts/bind-sources.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
 import { errorCode, errorMessage } from '../../lib/errors.ts'
 import { resolved } from '../../lib/files/resolved.ts'
-import { startProgram } from '../volumes/program.ts'
+import { startProgram } from '../../lib/process/program.ts'
 
 export interface OwnFiles {
   readonly repository: Pick<KnownRepository, 'address' | 'keyId'>

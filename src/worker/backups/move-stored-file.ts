@@ -9,8 +9,8 @@ import { backendOf, type RepositoryAccess, sftpLogin } from '../../api/backups/r
 import { withinTime } from '../../lib/async/within-time.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { type HttpAnswer, readAnswer, responseTo } from '../../lib/net/http-exchange.ts'
+import { runProgram } from '../../lib/process/program.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
-import { runProgram } from '../volumes/program.ts'
 
 /** Both paths are relative to the repository. */
 interface Move {

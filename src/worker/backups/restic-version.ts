@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { repositoryError } from '../../api/backups/repository-errors.ts'
 import { oldResticText, resticVersionIn } from '../../api/backups/restic-release.ts'
-import { runProgram } from '../volumes/program.ts'
+import { runProgram } from '../../lib/process/program.ts'
 import { INSTALL_RESTIC } from './restic-failure.ts'
 
 export class ResticVersion {

@@ -3,8 +3,8 @@
 
 import { Mutex } from '../../lib/async/mutex.ts'
 import { unlessAborted } from '../../lib/async/scope.ts'
+import { runProgram } from '../../lib/process/program.ts'
 import type { Clock } from '../../lib/time/clock.ts'
-import { runProgram } from '../volumes/program.ts'
 
 const STUCK_AFTER_MS = 500
 

@@ -7,7 +7,7 @@ import { sparseTar } from '../../lib/encoding/plain-tar.ts'
 import { firstEntry } from '../../lib/encoding/rewrite-tar.ts'
 import { namesOwner } from '../../lib/encoding/tar-header.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
-import { startProgram } from './program.ts'
+import { startProgram } from '../../lib/process/program.ts'
 
 export interface ArchiveFacts {
   /** It has the form that `writeArchive` gives it, so its top is a volume's root. */

@@ -5,9 +5,9 @@ import { createHash } from 'node:crypto'
 import { mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { StringDecoder } from 'node:string_decoder'
+import { runProgram, startProgram } from '../../lib/process/program.ts'
 import { SINGLE_FILE } from './host-folders.ts'
 import { type View, viewArguments } from './mounted-view.ts'
-import { runProgram, startProgram } from './program.ts'
 import { latestWriteMs } from './tree-look.ts'
 
 /** Paths are relative, and the tree itself has the empty one. */

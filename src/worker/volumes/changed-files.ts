@@ -2,11 +2,11 @@
 // mmap, files whose time was set back, and files that came to their path with a renamed folder. So the sender lists the files that may have
 // changed since the last transfer, and the receiver changes the modification time of its copies of them, so that rsync does not skip them.
 
+import { startProgram } from '../../lib/process/program.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { hasHoles } from './blocks/digests.ts'
 import { LARGE_FILE_TESTS, MAX_LARGE_FILES, MAX_PATH_BYTES } from './blocks/patch.ts'
 import { syncDisk } from './directories.ts'
-import { startProgram } from './program.ts'
 
 const MAX_VOLUMES = 1_024
 /** A safety margin for comparing file times, which lag behind the clock by up to one tick of the kernel. */

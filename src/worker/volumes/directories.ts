@@ -7,8 +7,8 @@ import { createInterface } from 'node:readline'
 import { CodedError, errorCode } from '../../lib/errors.ts'
 import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
+import { runProgram, startProgram } from '../../lib/process/program.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
-import { runProgram, startProgram } from './program.ts'
 
 /** The disk space that a copy must leave free, because the node's containers and its manager need the disk too. */
 const RESERVE = { share: 0.05, maxBytes: 1024 ** 3 }

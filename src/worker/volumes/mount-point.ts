@@ -6,8 +6,8 @@ import { mkdir, readdir, rename, rmdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { decodeName, fsPath } from '../../lib/files/byte-names.ts'
 import { writeFileDurably } from '../../lib/files/durable-file.ts'
+import { runProgram } from '../../lib/process/program.ts'
 import { syncDisk } from './directories.ts'
-import { runProgram } from './program.ts'
 
 export const DOWNLOAD_PREFIX = '.swarmctl-'
 /** marks a download whose entries have begun to move up */

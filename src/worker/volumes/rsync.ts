@@ -7,8 +7,8 @@ import type { Duplex } from 'node:stream'
 import type { Progress } from '../../api/volumes/commands.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { orIfAbsent } from '../../lib/files/or-if-absent.ts'
+import { runProgram, startProgram } from '../../lib/process/program.ts'
 import { compareVersions } from '../../lib/text/compare-versions.ts'
-import { runProgram, startProgram } from './program.ts'
 
 /** The oldest supported version of rsync: the first that compares file times in nanoseconds. */
 const OLDEST_VERSION = '3.1.3'

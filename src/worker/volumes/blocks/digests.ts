@@ -3,7 +3,7 @@
 
 import { createCipheriv, type KeyObject } from 'node:crypto'
 import { type FileHandle, statfs } from 'node:fs/promises'
-import { FILE_ARGUMENT, startProgram } from '../program.ts'
+import { FILE_ARGUMENT, startProgram } from '../../../lib/process/program.ts'
 
 /** The size of a block. Smaller blocks would save traffic, but pause containers for longer, because each digest has a fixed cost. */
 export const BLOCK_BYTES = 64 * 1024

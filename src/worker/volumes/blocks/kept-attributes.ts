@@ -2,7 +2,7 @@
 // because Node.js cannot, and `cp --attributes-only` differs between GNU and uutils.
 
 import { link, open, rm, stat } from 'node:fs/promises'
-import { runProgram } from '../program.ts'
+import { runProgram } from '../../../lib/process/program.ts'
 
 /** rsync copies only the attributes if both files have the same size. */
 const FLAGS = ['--size-only', '--modify-window=-1', '--times', '--perms', '--xattrs', '--xattrs']

@@ -3,8 +3,8 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import type { FileHandle } from 'node:fs/promises'
-import { CodedError, errorCode } from '../../lib/errors.ts'
-import { withOrdinaryShare } from '../../lib/process/ordinary-share.ts'
+import { CodedError, errorCode } from '../errors.ts'
+import { withOrdinaryShare } from './ordinary-share.ts'
 
 const MAX_ERROR_LENGTH = 600
 /** The path under which a program can open `ProgramOptions.file`. */
