@@ -4,12 +4,14 @@ import { execFile } from 'node:child_process'
 import { chmodSync, chownSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, renameSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { fsPath } from '../../../lib/files/byte-names.ts'
+import { fsPath, readLink } from '../../../lib/files/byte-names.ts'
 import { syncFolder } from '../../../lib/files/durable-file.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { CliError } from '../../line/cli-error.ts'
 
 const run = promisify(execFile)
+/** as in Linux */
+const MAX_LINKS = 40
 
 /** @throws {CliError} unless the export can get this name without replacing a file */
 export function requireFreeFolder(output: string): void {
@@ -61,4 +63,22 @@ export function pathIn(folder: string, place: string): string {
     path = join(path, name)
   }
   return path
+}
+
+/** Whether the links on the way to a place stay in the folder, wherever that lies and whatever its name is. Their targets need not exist. */
+export function staysInside(folder: string, place: string): boolean {
+  const [reached, ahead]: [string[], string[]] = [[], place.split('/')]
+  let links = 0
+  while (ahead.length > 0) {
+    const name = ahead.shift()!
+    if (name === '..' && reached.pop() === undefined) return false
+    if (['', '.', '..'].includes(name)) continue
+    const path = join(folder, ...reached, name)
+    if (lstatSync(fsPath(path), { throwIfNoEntry: false })?.isSymbolicLink()) {
+      const target = readLink(path)
+      if (target.startsWith('/') || ++links > MAX_LINKS) return false
+      ahead.unshift(...target.split('/'))
+    } else reached.push(name)
+  }
+  return true
 }

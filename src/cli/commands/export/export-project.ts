@@ -40,9 +40,11 @@ export async function exportProject(context: Context, flags: Flags): Promise<voi
   for (const warning of plan.project.warnings) context.stderr.write(`${warning}\n`)
   context.stderr.write(`Exporting ${found.name} to ${printable(output)}\n`)
   let saved: Filled['saved'] = new Map()
+  const losses: string[] = []
+  const warn = (text: string): void => void losses.push(text)
   await untilInterrupted(context, (signal) =>
     withDraft(output, signal, async (scratch) => {
-      const filled = await fillDraft({ plan, client, isSnapshot, scratch, output, signal })
+      const filled = await fillDraft({ plan, client, isSnapshot, scratch, output, signal, warn })
       // Each node watches only while it reads.
       if (!isSnapshot) refuse(runningWriters(stored, { ...plan.cluster, ...(await readTasks(client)) }))
       saved = filled.saved
@@ -52,7 +54,9 @@ export async function exportProject(context: Context, flags: Flags): Promise<voi
       throw new CliError(`${reason}\nNothing was exported.`)
     }),
   )
-  context.stdout.write(context.pasteable(reportText(plan, { output, wasWritten: writers !== undefined, saved })))
+  context.stdout.write(
+    context.pasteable(reportText(plan, { output, wasWritten: writers !== undefined, saved, losses })),
+  )
 }
 
 async function planExport(client: ApiClient, found: FoundProject): Promise<ExportPlan> {

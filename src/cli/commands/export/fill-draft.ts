@@ -7,26 +7,23 @@ import type { ExportRequest } from '../../../api/projects/export-json.ts'
 import { Scope } from '../../../lib/async/scope.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { withoutLinks } from '../../../lib/files/byte-names.ts'
-import { isInFolder } from '../../../lib/files/local-path.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { applyChanges } from './apply-changes.ts'
 import { hostnameOf } from './cluster-state.ts'
 import { composeFiles } from './compose-files.ts'
-import { pathIn } from './draft.ts'
+import { pathIn, staysInside } from './draft.ts'
 import { freeName, storedOf } from './layout.ts'
 import type { Stored } from './mount-origins.ts'
 import { type ExportPlan, valuePlace } from './override.ts'
 import { exportPath } from './read-cluster.ts'
-import { copyPath, unpack } from './tar.ts'
+import { copyPath, type TarRun, unpack } from './tar.ts'
 
-export interface Work {
+export interface Work extends TarRun {
   readonly plan: ExportPlan
   readonly client: ApiClient
   readonly isSnapshot: boolean
   readonly scratch: string
   readonly output: string
-  readonly signal: AbortSignal
 }
 
 export interface Filled {
@@ -37,18 +34,18 @@ export interface Filled {
 
 /** The Compose files come late, so that a draft which a kill has left cannot be started. */
 export async function fillDraft(work: Work): Promise<Filled> {
-  const { plan, scratch, output, signal } = work
+  const { plan, scratch, output } = work
   const { project, layout } = plan
   const receivedAt = await receiveData(work)
   const extra = join(scratch, 'extra')
   mkdirSync(extra, 0o755)
   const saved = await saveImages(work, extra)
   const skipped = [...layout.skipped, scratch, output]
-  const folder = await copyPath(project.root, skipped, scratch, signal)
+  const folder = await copyPath(project.root, skipped, scratch, work)
   renameSync(extra, join(folder, layout.extra))
   for (const data of layout.data) renameSync(pathIn(receivedAt(data), data.part), pathIn(folder, data.place))
   for (const { path, place } of layout.copies)
-    renameSync(await copyPath(path, skipped, scratch, signal), pathIn(folder, place))
+    renameSync(await copyPath(path, skipped, scratch, work), pathIn(folder, place))
   for (const changes of layout.changes) applyChanges(receivedAt(changes), changes, folder)
   requireInside(plan, folder)
   addFiles(plan, folder)
@@ -56,7 +53,14 @@ export async function fillDraft(work: Work): Promise<Filled> {
 }
 
 /** All nodes are asked at once, so that their moments lie close together. @returns where each has arrived */
-async function receiveData({ plan, client, isSnapshot, scratch, signal }: Work): Promise<(one: Stored) => string> {
+async function receiveData({
+  plan,
+  client,
+  isSnapshot,
+  scratch,
+  signal,
+  warn,
+}: Work): Promise<(one: Stored) => string> {
   const byNode = groupBy(storedOf(plan.layout), ({ nodeId }) => nodeId)
   const scope = new Scope(signal)
   for (const [NodeID, stored] of byNode)
@@ -65,11 +69,10 @@ async function receiveData({ plan, client, isSnapshot, scratch, signal }: Work):
       try {
         mkdirSync(join(scratch, NodeID))
         const request = { body, signal: running, lasts: 'long' } as const
-        await unpack(
-          await client.stream('POST', exportPath(plan.project.stack), request),
-          join(scratch, NodeID),
-          running,
-        )
+        await unpack(await client.stream('POST', exportPath(plan.project.stack), request), join(scratch, NodeID), {
+          signal: running,
+          warn,
+        })
       } catch (error) {
         if (running.aborted) return
         throw new Error(`cannot copy the data of ${hostnameOf(plan.cluster, NodeID)}: ${errorMessage(error)}`)
@@ -106,17 +109,20 @@ async function saveImages({ plan, client, signal }: Work, extra: string): Promis
 /** A link within the data could lead a mount back to the cluster's live data, or to nothing on another machine. */
 function requireInside({ layout }: ExportPlan, folder: string): void {
   for (const { service, target, place } of layout.mounts)
-    if (place !== undefined && !isInFolder(withoutLinks(folder), withoutLinks(join(folder, place))))
+    if (place !== undefined && !staysInside(folder, place))
       throw new Error(`${target} of ${service} is a link that leaves its data folder: mount the link's target instead`)
+  for (const [path, place] of layout.files)
+    if (!staysInside(folder, place))
+      throw new Error(`${path} is a link that leaves its data folder: name the link's target instead`)
 }
 
 function addFiles(plan: ExportPlan, folder: string): void {
   const { root, exists, model } = plan.project
   for (const { place, text, mode, isAppended } of composeFiles(plan)) {
-    const own = isAppended && exists(join(root, place)) ? readFileSync(join(root, place), 'utf8') : ''
+    const own = isAppended && exists(join(root, place)) ? readFileSync(join(root, place)) : Buffer.alloc(0)
     // The copy may be a link to the original.
     if (isAppended) rmSync(pathIn(folder, place), { force: true })
-    writeFileSync(pathIn(folder, place), own + text, { flag: 'wx', mode })
+    writeFileSync(pathIn(folder, place), Buffer.concat([own, Buffer.from(text)]), { flag: 'wx', mode })
   }
   // The user has to write the values of external ones there.
   for (const section of ['secrets', 'configs'] as const)

@@ -13,11 +13,13 @@ export interface Outcome {
   readonly output: string
   /** whether a service could write during the export */
   readonly wasWritten: boolean
+  /** what tar has left out */
+  readonly losses: readonly string[]
   /** as in `Filled` */
   readonly saved: ReadonlyMap<string, string>
 }
 
-export function reportText(plan: ExportPlan, { output, wasWritten, saved }: Outcome): string {
+export function reportText(plan: ExportPlan, { output, wasWritten, saved, losses }: Outcome): string {
   const { project, cluster, layout, images } = plan
   const nodes = [...new Set(storedOf(layout).map(({ nodeId }) => hostnameOf(cluster, nodeId)))].sort()
   const data = [
@@ -41,6 +43,7 @@ export function reportText(plan: ExportPlan, { output, wasWritten, saved }: Outc
     section('Compose cannot take along:', leftBehind(plan)),
     project.whyMerged &&
       `Compose reads ${addedName('merged', project)} in place of the project's files, because ${printable(project.whyMerged)}.\n`,
+    section('WARNING: some files have lost attributes on this file system. For example:', losses),
     wasWritten &&
       nodes.length > 1 &&
       `WARNING: the data of each node is of one moment, but that of ${nodes.join(' and ')} is not of the same. Stop the project if all must fit together.\n`,

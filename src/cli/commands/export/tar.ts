@@ -1,7 +1,7 @@
 // Runs GNU tar for an export. It keeps owners, ACLs, extended attributes, hard links, holes and any bytes in names, and no file passes
 // through this process's memory.
 
-import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
@@ -9,16 +9,18 @@ import { pipeline } from 'node:stream/promises'
 import { withoutLinks } from '../../../lib/files/byte-names.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { BufferCollector } from '../../../lib/process/buffer-collector.ts'
+import { startProgram } from '../../../lib/process/program.ts'
 import { CliError } from '../../line/cli-error.ts'
 
-interface Tar {
-  readonly child: ChildProcessWithoutNullStreams
-  /** resolves when tar has ended, with its complaint if it has failed */
-  readonly ended: Promise<string | undefined>
+export interface TarRun {
+  readonly signal: AbortSignal
+  /** Gets the first thing that tar has left out without failing, such as an attribute that the file system does not know. */
+  warn(text: string): void
 }
 
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--no-unquote', '--file=-']
-const COMPLAINT_CHARACTERS = 400
+/** These lose nothing, and would hide the cause of a failure. */
+const QUIET = ['--warning=no-file-ignored', '--warning=no-timestamp']
 /** A file has changed while tar read it. The project's data does not come this way. */
 const HAS_CHANGED = 1
 
@@ -31,9 +33,10 @@ export function requireTar(): void {
 }
 
 /** Unpacks archives in a row. Returns only when tar has ended, so that the caller can delete the folder. */
-export async function unpack(archives: Readable, folder: string, signal: AbortSignal): Promise<void> {
+export async function unpack(archives: Readable, folder: string, { signal, warn }: TarRun): Promise<void> {
   const args = ['--extract', '--same-owner', '--same-permissions', '--ignore-zeros', `--directory=${folder}`]
-  const { child, ended } = startTar(args)
+  const { child, ended } = startProgram('tar', [...FLAGS, ...QUIET, ...args], { signal })
+  child.stderr.once('data', (chunk: Buffer) => warn(chunk.toString().split('\n', 1)[0]!))
   const garbage = new BufferCollector()
   let broken: unknown
   archives.once('error', (error) => {
@@ -42,12 +45,10 @@ export async function unpack(archives: Readable, folder: string, signal: AbortSi
   })
   const fed = pipeline(archives, child.stdin, { signal })
   archives.on('data', (chunk: Buffer) => garbage.count(chunk.length))
-  const [feeding] = await Promise.allSettled([fed])
-  const complaint = await ended
+  const [ending, feeding] = await Promise.allSettled([ended, fed])
   signal.throwIfAborted()
   if (broken) throw broken
-  if (complaint) throw new Error(complaint)
-  if (feeding.status === 'rejected') throw feeding.reason
+  for (const result of [ending, feeding]) if (result.status === 'rejected') throw result.reason
 }
 
 /** Copies a file or folder of this machine, without the paths in `skipped`. @returns the copy, which lies below `scratch` */
@@ -55,7 +56,7 @@ export async function copyPath(
   path: string,
   skipped: readonly string[],
   scratch: string,
-  signal: AbortSignal,
+  run: TarRun,
 ): Promise<string> {
   const real = withoutLinks(path)
   const member = `./${basename(real)}`
@@ -63,27 +64,11 @@ export async function copyPath(
     const inside = pathBelow(real, join(withoutLinks(dirname(one)), basename(one)))
     return inside ? `--exclude=${member}/${inside.replace(/[\\*?[]/g, '\\$&')}` : []
   })
-  const args = ['--create', '--format=posix', '--sparse', '--anchored', ...exclusions]
-  const { child, ended } = startTar([...args, `--directory=${dirname(real)}`, member], HAS_CHANGED)
+  const args = ['--create', '--format=posix', '--sparse', '--anchored', ...exclusions, `--directory=${dirname(real)}`]
   const folder = mkdtempSync(join(scratch, 'copy-'))
-  await unpack(child.stdout, folder, signal)
-  const complaint = await ended
-  if (complaint) throw new Error(complaint)
+  const options = { signal: run.signal, tolerated: [HAS_CHANGED] }
+  const { child, ended } = startProgram('tar', [...FLAGS, ...QUIET, ...args, member], options)
+  await unpack(child.stdout, folder, run)
+  await ended
   return join(folder, member)
-}
-
-function startTar(args: readonly string[], tolerated = 0): Tar {
-  const child = spawn('tar', [...FLAGS, ...args], { env: { PATH: process.env.PATH, LC_ALL: 'C' } })
-  let complaint = ''
-  child.stderr.on('data', (chunk: Buffer) => {
-    complaint = (complaint + chunk.toString()).slice(0, COMPLAINT_CHARACTERS)
-  })
-  const ended = new Promise<string | undefined>((resolve) => {
-    child.once('error', (error) => resolve(error.message))
-    child.once('close', (code, killedBy) => {
-      const text = complaint.split('\n', 1)[0] || `tar has ended with ${code ?? killedBy}`
-      resolve(code === 0 || code === tolerated ? undefined : text)
-    })
-  })
-  return { child, ended }
 }
