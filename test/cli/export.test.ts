@@ -9,7 +9,8 @@ import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { applyChanges } from '../../src/cli/commands/export/apply-changes.ts'
 import type { ClusterState } from '../../src/cli/commands/export/cluster-state.ts'
 import { composeFiles } from '../../src/cli/commands/export/compose-files.ts'
-import { imageChoices } from '../../src/cli/commands/export/image-choices.ts'
+import { staysInside } from '../../src/cli/commands/export/draft.ts'
+import { imageRecipe } from '../../src/cli/commands/export/image-recipe.ts'
 import { layOut, storedOf } from '../../src/cli/commands/export/layout.ts'
 import { leftBehind } from '../../src/cli/commands/export/left-behind.ts'
 import { mountOrigins } from '../../src/cli/commands/export/mount-origins.ts'
@@ -38,11 +39,8 @@ function record(Node: string, Name: string, Slots: readonly string[] = [], State
 }
 
 /** The service `app`, whose last task was on n1. */
-function deployed(
-  Mounts: readonly MountSpec[],
-  { Image = 'box', State = 'shutdown', labels = {} } = {},
-): Partial<ClusterState> {
-  const Spec = { ContainerSpec: { Image, Mounts } }
+function deployed(Mounts: readonly MountSpec[], { State = 'shutdown', labels = {} } = {}): Partial<ClusterState> {
+  const Spec = { ContainerSpec: { Image: 'box', Mounts } }
   return {
     services: [
       {
@@ -63,7 +61,7 @@ function planOf(t: Test, text: string, given: Partial<ClusterState>, variables =
   const nodes = [node('n1'), node('n2')]
   const cluster = { stack: 'shop', services: [], tasks: [], nodes, volumes: [], movedIn: {}, ...given }
   const layout = layOut(project, mountOrigins(project, cluster))
-  return { project, cluster, layout, images: imageChoices(project, cluster), hostnames: new Map() }
+  return { project, cluster, layout, images: new Map(), hostnames: new Map() }
 }
 
 const app = (keys: string): string => `services:\n  app: {image: box, ${keys}}\n`
@@ -119,11 +117,12 @@ t.test('the override shares no name with the cluster, and pins the image', async
   const text = `${app('container_name: box, volumes: [rows:/r]')}volumes: {rows: {external: true}}\nnetworks: {default: {name: net}}`
   const movedIn = { Guards: [{}] } as unknown as ClusterState['movedIn']
   const cluster = {
-    ...deployed([volumeAt('rows', '/r')], { Image: 'box@sha256:1' }),
+    ...deployed([volumeAt('rows', '/r')]),
     volumes: [record('n1', 'rows')],
     movedIn,
   }
-  const plan = planOf(t, text, cluster)
+  const images = new Map([['app', { kind: 'pinned', image: 'box@sha256:1' } as const]])
+  const plan = { ...planOf(t, text, cluster), images }
   for (const line of [
     'image: box@sha256:1',
     'container_name: box-export',
@@ -146,15 +145,47 @@ for (const [keys, reason] of [
     t.match(textOf(plan, '.env'), 'COMPOSE_FILE=compose.merged.yaml:compose.export.yaml\n')
   })
 
-for (const [build, kind] of [
-  ['.', 'built'],
-  ['..', 'saved'],
-])
-  t.test(`the build of ${build} is ${kind}`, async (t) => {
-    const cluster = deployed([], { Image: `swarmctl.invalid/shop/app:${'0'.repeat(25)}` })
-    const plan = planOf(t, app(`build: "${build}"`), cluster)
-    t.equal(plan.images.get('app')?.kind, kind)
-    t.equal(textOf(plan, '.dockerignore').includes('\nexported\n'), build === '.')
+t.test("a saved image replaces the project's build, whose context lacks the exported data", async (t) => {
+  const saved = { kind: 'saved', image: 'box', nodeId: 'n1', id: 'sha256:abc', platform: '', config: {} } as const
+  const plan = { ...planOf(t, app('build: .'), deployed([])), images: new Map([['app', saved]]) }
+  const keys = 'build: !override\n      context: ./exported/images/abc\n    image: exported.invalid/shop/app:abc\n'
+  t.match(textOf(plan, 'compose.export.yaml'), keys)
+  t.match(textOf(plan, '.dockerignore'), '\nexported\n')
+})
+
+t.test("an image's settings stay literal in its Dockerfile", async (t) => {
+  const Healthcheck = { Test: ['CMD-SHELL', 'true'], Interval: 5, Retries: 2 }
+  const { dockerfile, args } = imageRecipe({ Env: ['A=$b="\\', 'B=x\ny'], Cmd: ['run', '$A'], Healthcheck })
+  t.same(dockerfile.split('\n').slice(2, -1), [
+    'ARG EXPORTED_1',
+    'ENV "A"="\\$b=\\"\\\\"',
+    'ENV "B"="$EXPORTED_1"',
+    'CMD ["run","$A"]',
+    'HEALTHCHECK --interval=5ns --retries=2 CMD ["/bin/sh","-c","true"]',
+  ])
+  t.same([...args], [['EXPORTED_1', 'x\ny']])
+})
+
+t.test('in a project with :z, the folders that replace volumes are labelled too', async (t) => {
+  const text = `${app('hostname: $NAME, volumes: ["./d:/d:Z", r:/r, "/etc/x:/x:ro,z"]')}volumes: {r: }`
+  const mounts = [volumeAt('shop_dir-d', '/d'), volumeAt('shop_r', '/r'), bindAt('/etc/x', '/x', true)]
+  const volumes = [record('n1', 'shop_dir-d'), record('n1', 'shop_r')]
+  const plan = planOf(t, text, { ...deployed(mounts), volumes }, { NAME: 'x' })
+  t.same(textOf(plan, 'compose.export.yaml').match(/selinux: \w/g), ['selinux: Z', 'selinux: z'])
+  t.match(textOf(plan, 'compose.merged.yaml'), /target: \/x\n.*selinux: z/s)
+})
+
+for (const [target, stays] of [
+  ['../other/missing', true],
+  ['/missing', false],
+  ['../../missing', false],
+  ['../../shop/data', false],
+  ['link', false],
+] as const)
+  t.test(`a link to ${target} ${stays ? 'stays in' : 'leaves'} the folder`, async (t) => {
+    const folder = join(t.testdir({ shop: { data: {} } }), 'shop')
+    symlinkSync(target, join(folder, 'data/link'))
+    t.equal(staysInside(folder, 'data/link/file'), stays)
   })
 
 t.test('routes, external secrets and further replicas are named', async (t) => {

@@ -405,6 +405,7 @@ function shortVolume(item: Node, { warn, hasVolume, isProject }: CanonicalOption
   const { bind, volume: options, ...rest } = mount
   return mapNode(item.at, {
     ...rest,
+    relabel: isProject ? unknown.find((one) => one === 'z' || one === 'Z') : undefined,
     bind: bind && mapNode(item.at, bind),
     volume: options && mapNode(item.at, options),
   })

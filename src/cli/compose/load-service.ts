@@ -351,6 +351,7 @@ function volume(map: Node): VolumeMountModel {
     type: text(map, 'type'),
     source: text(map, 'source'),
     written: text(map, 'written'),
+    relabel: text(map, 'relabel'),
     target: text(map, 'target'),
     read_only: bool(map, 'read_only'),
     consistency: text(map, 'consistency'),

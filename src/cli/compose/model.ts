@@ -23,6 +23,8 @@ export interface VolumeMountModel {
   readonly source?: string
   /** The source of a bind mount as the file writes it, such as `./data`. Only `up` records it. */
   readonly written?: string
+  /** `z` or `Z` of the short form, in a project. The cluster ignores it, but an export hands it on. */
+  readonly relabel?: string
   readonly target?: string
   readonly read_only?: boolean
   readonly consistency?: string

@@ -88,7 +88,7 @@ const NESTED: Readonly<Record<string, string>> = {
   logging: 'driver options',
   ports: 'mode host_ip target published protocol',
   volumes: 'type source target read_only consistency bind! volume! image! tmpfs! cluster!',
-  bind: 'propagation create_host_path! recursive',
+  bind: 'propagation create_host_path! recursive selinux',
   volume: 'nocopy subpath labels',
   image: 'subpath',
   tmpfs: 'size mode',

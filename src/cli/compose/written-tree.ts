@@ -12,7 +12,7 @@ import type { YamlMap, YamlValue } from './write-yaml.ts'
 const ADDED: Readonly<Record<string, readonly string[]>> = {
   'services.*.build': ['from', 'contextFrom'],
   'services.*.env_file': ['from', 'plain'],
-  'services.*.volumes': ['written'],
+  'services.*.volumes': ['written', 'relabel'],
 }
 
 /** Mappings that may have been lists of `KEY=VALUE`, or of names. Only in a list does a key's variable get its value. */

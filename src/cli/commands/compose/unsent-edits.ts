@@ -94,7 +94,7 @@ export async function warnOfEdits(
 }
 
 /** The mounted paths, secrets and configs whose present contents the deployed service lacks. */
-function editedFiles({ prepared: { desired, plan } }: PlannedProject, deployed: ServiceSpec): readonly string[] {
+export function editedFiles({ prepared: { desired, plan } }: PlannedProject, deployed: ServiceSpec): readonly string[] {
   const { Secrets = [], Configs = [] } = desired.services.find(({ Spec }) => Spec.Name === deployed.Name) ?? {}
   const wanted = payloadsOf({ TaskTemplate: { ContainerSpec: { Secrets, Configs } } })
   const has = payloadsOf(deployed)

@@ -6,7 +6,7 @@ import { configTree } from '../../compose/write-config.ts'
 import { fileText } from '../compose/config.ts'
 import { freeName } from './layout.ts'
 import { plainTarget } from './mount-origins.ts'
-import { DEPLOYED_PROFILE, type ExportPlan, exportedName, overrideTree, valuePlace } from './override.ts'
+import { DEPLOYED_PROFILE, type ExportPlan, exportedName, overrideText, valuePlace } from './override.ts'
 import type { ReadProject } from './read-project.ts'
 
 export interface AddedFile {
@@ -25,7 +25,7 @@ export function composeFiles(plan: ExportPlan): readonly AddedFile[] {
     ? [file('merged', fileText(name, configTree(resolved(project.model), true), 'yaml', false))]
     : []
   const heading = '# Written by swarmctl export. It mounts the exported data, and names the images that ran.\n'
-  const added = [...merged, file('export', heading + fileText(name, overrideTree(plan), 'yaml', false))]
+  const added = [...merged, file('export', heading + overrideText(plan))]
   const settings = `
 # Added by swarmctl export.
 COMPOSE_PROJECT_NAME=${name}
@@ -54,7 +54,12 @@ export function addedName(stem: string, { root, exists }: ReadProject): string {
 /** Without what refers to variables and their files. */
 function resolved(model: ComposeModel): ComposeModel {
   const services = [...model.services].map(([key, { env_file: _, build, ...service }]) => {
-    const volumes = (service.volumes ?? []).map((mount) => ({ ...mount, target: plainTarget(mount.target) }))
+    const volumes = (service.volumes ?? []).map((mount) => ({
+      ...mount,
+      target: plainTarget(mount.target),
+      ...(mount.type === 'bind' &&
+        mount.relabel && { bind: { ...mount.bind, create_host_path: true, selinux: mount.relabel } }),
+    }))
     return [key, { ...service, volumes, ...(build && { build: { ...build, args: build.argValues } }) }] as const
   })
   const plain = (objects: ComposeModel['secrets']): ComposeModel['secrets'] =>

@@ -14,7 +14,7 @@ import { untilInterrupted } from '../compose/cp-interruption.ts'
 import { type FoundProject, findProject } from '../up/find-project.ts'
 import { ownServices } from './cluster-state.ts'
 import { requireFreeFolder, withDraft } from './draft.ts'
-import { type Filled, fillDraft } from './fill-draft.ts'
+import { fillDraft } from './fill-draft.ts'
 import { imageChoices } from './image-choices.ts'
 import { layOut, storedOf } from './layout.ts'
 import { mountOrigins } from './mount-origins.ts'
@@ -24,6 +24,7 @@ import { readProject } from './read-project.ts'
 import { runningWriters, unreadableData } from './refusals.ts'
 import { reportText } from './report.ts'
 import { requireTar } from './tar.ts'
+import { undeployedEdits } from './undeployed-edits.ts'
 
 export async function exportProject(context: Context, flags: Flags): Promise<void> {
   if (flags.text('output') === '') throw new CliError('name the folder to write with -o FOLDER')
@@ -37,25 +38,24 @@ export async function exportProject(context: Context, flags: Flags): Promise<voi
   const stored = storedOf(plan.layout)
   const writers = runningWriters(stored, plan.cluster)
   refuse(unreadableData(stored, plan.cluster) ?? withinData(output, plan) ?? (isSnapshot ? undefined : writers))
+  const edits = await undeployedEdits(context, flags, plan)
   for (const warning of plan.project.warnings) context.stderr.write(`${warning}\n`)
   context.stderr.write(`Exporting ${found.name} to ${printable(output)}\n`)
-  let saved: Filled['saved'] = new Map()
   const losses: string[] = []
   const warn = (text: string): void => void losses.push(text)
   await untilInterrupted(context, (signal) =>
     withDraft(output, signal, async (scratch) => {
-      const filled = await fillDraft({ plan, client, isSnapshot, scratch, output, signal, warn })
+      const folder = await fillDraft({ plan, client, isSnapshot, scratch, output, signal, warn })
       // Each node watches only while it reads.
       if (!isSnapshot) refuse(runningWriters(stored, { ...plan.cluster, ...(await readTasks(client)) }))
-      saved = filled.saved
-      return filled.folder
+      return folder
     }).catch((error: unknown) => {
       const reason = signal.aborted ? 'the export was interrupted' : printable(errorMessage(error))
       throw new CliError(`${reason}\nNothing was exported.`)
     }),
   )
   context.stdout.write(
-    context.pasteable(reportText(plan, { output, wasWritten: writers !== undefined, saved, losses })),
+    context.pasteable(reportText(plan, { output, wasWritten: writers !== undefined, edits, losses })),
   )
 }
 
@@ -68,7 +68,7 @@ async function planExport(client: ApiClient, found: FoundProject): Promise<Expor
     )
   const layout = layOut(project, mountOrigins(project, cluster))
   const hostnames = await keptHostnames(client, project, cluster, layout)
-  return { project, cluster, layout, hostnames, images: imageChoices(project, cluster) }
+  return { project, cluster, layout, hostnames, images: await imageChoices(client, project, cluster) }
 }
 
 /** This machine may be the folder's node, which would then read the export while it grows. */

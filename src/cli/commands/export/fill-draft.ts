@@ -7,14 +7,15 @@ import type { ExportRequest } from '../../../api/projects/export-json.ts'
 import { Scope } from '../../../lib/async/scope.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { errorMessage } from '../../../lib/errors.ts'
-import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import type { ApiClient } from '../../docker/client.ts'
 import { applyChanges } from './apply-changes.ts'
 import { hostnameOf } from './cluster-state.ts'
 import { composeFiles } from './compose-files.ts'
 import { pathIn, staysInside } from './draft.ts'
-import { freeName, storedOf } from './layout.ts'
+import { IMAGE_FILES, imageRecipe } from './image-recipe.ts'
+import { storedOf } from './layout.ts'
 import type { Stored } from './mount-origins.ts'
-import { type ExportPlan, valuePlace } from './override.ts'
+import { type ExportPlan, imagePlace, valuePlace } from './override.ts'
 import { exportPath } from './read-cluster.ts'
 import { copyPath, type TarRun, unpack } from './tar.ts'
 
@@ -26,30 +27,23 @@ export interface Work extends TarRun {
   readonly output: string
 }
 
-export interface Filled {
-  readonly folder: string
-  /** the places of saved images by their names; an image that no node has is missing */
-  readonly saved: ReadonlyMap<string, string>
-}
-
-/** The Compose files come late, so that a draft which a kill has left cannot be started. */
-export async function fillDraft(work: Work): Promise<Filled> {
+/** The Compose files come late, so that a draft which a kill has left cannot be started. @returns the folder */
+export async function fillDraft(work: Work): Promise<string> {
   const { plan, scratch, output } = work
   const { project, layout } = plan
   const receivedAt = await receiveData(work)
-  const extra = join(scratch, 'extra')
-  mkdirSync(extra, 0o755)
-  const saved = await saveImages(work, extra)
+  mkdirSync(join(scratch, layout.extra), 0o755)
+  await saveImages(work, scratch)
   const skipped = [...layout.skipped, scratch, output]
   const folder = await copyPath(project.root, skipped, scratch, work)
-  renameSync(extra, join(folder, layout.extra))
+  renameSync(join(scratch, layout.extra), join(folder, layout.extra))
   for (const data of layout.data) renameSync(pathIn(receivedAt(data), data.part), pathIn(folder, data.place))
   for (const { path, place } of layout.copies)
     renameSync(await copyPath(path, skipped, scratch, work), pathIn(folder, place))
   for (const changes of layout.changes) applyChanges(receivedAt(changes), changes, folder)
   requireInside(plan, folder)
   addFiles(plan, folder)
-  return { folder, saved }
+  return folder
 }
 
 /** All nodes are asked at once, so that their moments lie close together. @returns where each has arrived */
@@ -87,23 +81,18 @@ async function receiveData({
   return ({ nodeId, name }) => join(scratch, nodeId, String(byNode.get(nodeId)!.findIndex((one) => one.name === name)))
 }
 
-async function saveImages({ plan, client, signal }: Work, extra: string): Promise<Filled['saved']> {
-  const files = new Map<string, string>()
-  for (const choice of plan.images.values()) {
-    if (choice.kind !== 'saved') continue
-    const { image, nodeIds } = choice
-    for (const nodeId of nodeIds) {
-      if (files.has(image)) break
-      const request = { query: { name: image }, signal, lasts: 'long' } as const
-      const archive = await orUndefined(client.stream('GET', `/swarmd/nodes/${nodeId}/image`, request))
-      if (!archive) continue
-      const stem = `images/${image.replace(/[^\w.-]/g, '_').slice(-200)}`
-      const file = `${freeName(stem, (name) => [...files.values()].includes(`${name}.tar`))}.tar`
-      await pipeline(archive, createWriteStream(pathIn(extra, file), { flags: 'wx' }), { signal })
-      files.set(image, file)
+async function saveImages({ plan, client, signal }: Work, folder: string): Promise<void> {
+  const saved = [...plan.images.values()].filter((choice) => choice.kind === 'saved')
+  for (const [place, { image, nodeId, id, config }] of new Map(saved.map((one) => [imagePlace(one, plan), one]))) {
+    writeFileSync(pathIn(folder, `${place}/Dockerfile`), imageRecipe(config).dockerfile, { flag: 'wx' })
+    try {
+      const request = { query: { name: id }, signal, lasts: 'long' } as const
+      const archive = await client.stream('GET', `/swarmd/nodes/${nodeId}/image`, request)
+      await pipeline(archive, createWriteStream(pathIn(folder, `${place}/${IMAGE_FILES}`), { flags: 'wx' }), { signal })
+    } catch (error) {
+      throw new Error(`cannot copy the image ${image} of ${hostnameOf(plan.cluster, nodeId)}: ${errorMessage(error)}`)
     }
   }
-  return new Map([...files].map(([image, file]) => [image, `${plan.layout.extra}/${file}`]))
 }
 
 /** A link within the data could lead a mount back to the cluster's live data, or to nothing on another machine. */

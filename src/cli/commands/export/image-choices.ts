@@ -1,44 +1,72 @@
-// Decides how Compose gets the image that each service has run. Pure.
+// Decides how Compose gets the image that each service has run, and finds the node with an image that no registry is known to have.
 
-import { resolve } from 'node:path'
-import { parseBuiltImage } from '../../../api/images/built-image.ts'
+import { withVariantNames } from '../../../api/images/built-image.ts'
 import { isExternal } from '../../compose/is-external.ts'
-import { isRemoteContext } from '../../compose/load-build.ts'
-import type { BuildModel } from '../../compose/model.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
+import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { isReady } from '../cluster/node-state.ts'
 import { withProjectDefaults } from '../up/project-defaults.ts'
-import { type ClusterState, deployedService } from './cluster-state.ts'
+import { type ClusterState, type DeployedService, deployedService, nodeOf } from './cluster-state.ts'
+import type { ImageConfig } from './image-recipe.ts'
+import { readContainer } from './read-container.ts'
 import type { ReadProject } from './read-project.ts'
 
-export type ImageChoice =
-  | { readonly kind: 'pinned'; readonly image: string }
-  /** No registry is known to have it. `nodeIds` may, the likeliest first. */
-  | { readonly kind: 'saved'; readonly image: string; readonly nodeIds: readonly string[] }
-  | { readonly kind: 'built' }
+export interface SavedImage {
+  readonly kind: 'saved'
+  readonly image: string
+  readonly nodeId: string
+  readonly id: string
+  /** such as `linux/amd64` */
+  readonly platform: string
+  readonly config: ImageConfig
+}
 
-/** By the service's key. One that is not deployed has no entry. */
-export function imageChoices(project: ReadProject, cluster: ClusterState): ReadonlyMap<string, ImageChoice> {
-  const ready = cluster.nodes.filter(isReady).map(({ ID }) => ID)
+/** `absent`: it has no digest, and no node has it. */
+export type ImageChoice = SavedImage | { readonly kind: 'pinned' | 'absent'; readonly image: string }
+
+interface Inspected {
+  readonly Id: string
+  readonly Os: string
+  readonly Architecture: string
+  readonly Config: ImageConfig | null
+}
+
+/** By the service's key. One that is not deployed has no entry, unless it has the build of one that is. */
+export async function imageChoices(
+  client: ApiClient,
+  project: ReadProject,
+  cluster: ClusterState,
+): Promise<ReadonlyMap<string, ImageChoice>> {
   const choices = new Map<string, ImageChoice>()
-  // This model also has the build of a service that runs the image of another.
-  for (const [key, model] of withProjectDefaults(project.stack, project.model).services) {
-    const { service, task } = deployedService(cluster, key)
-    const image = service?.Spec.TaskTemplate?.ContainerSpec?.Image
+  // In this model, a service that runs the image of another has that one's build.
+  const services = [...withProjectDefaults(project.stack, project.model).services]
+  for (const [key, model] of services) {
+    const sharers = services.flatMap(([other, { build }]) => (build && build === model.build ? other : []))
+    const deployed = [key, ...sharers].map((one) => deployedService(cluster, one)).find(({ service }) => service)
+    const image = deployed?.service?.Spec.TaskTemplate?.ContainerSpec?.Image
     if (!image || isExternal(model)) continue
-    const nodeIds = ready.toSorted((a, b) => Number(b === task?.NodeID) - Number(a === task?.NodeID))
-    // Without `image`, a build's name would change with the project's, and another service could not find it.
-    const isNamed =
-      project.model.services.get(key)?.build !== undefined || !model.image?.startsWith(`${project.stack}-`)
-    if (parseBuiltImage(image) && model.build && isNamed && travels(model.build, project))
-      choices.set(key, { kind: 'built' })
-    else choices.set(key, image.includes('@') ? { kind: 'pinned', image } : { kind: 'saved', image, nodeIds })
+    const saved = image.includes('@') ? undefined : await findImage(client, cluster, deployed, image)
+    choices.set(key, saved ?? { kind: image.includes('@') ? 'pinned' : 'absent', image })
   }
   return choices
 }
 
-/** Whether the copy of the project has all that the build needs. */
-function travels(build: BuildModel, { isPlain }: ReadProject): boolean {
-  const { directory, context = '.', dockerfile = 'Dockerfile', additional_contexts, ssh } = build
-  if (isRemoteContext(context) || additional_contexts?.size || ssh?.size) return false
-  return isPlain(resolve(directory, context)) && isPlain(resolve(directory, context, dockerfile))
+/** The last container counts first, because the tag may have moved since its start, and may mean another image on each node. */
+async function findImage(
+  client: ApiClient,
+  cluster: ClusterState,
+  { task }: DeployedService,
+  image: string,
+): Promise<SavedImage | undefined> {
+  const ran = task?.Spec?.ContainerSpec?.Image === image ? (await readContainer(client, task))?.Image : undefined
+  const nodeIds = [...new Set([task?.NodeID ?? '', ...cluster.nodes.map(({ ID }) => ID)])]
+  for (const name of withVariantNames(ran ? [ran, image] : [image]))
+    for (const nodeId of nodeIds.filter((id) => isReady(nodeOf(cluster, id)))) {
+      const asked = client.json<Inspected>('GET', `/images/${nodeId}/${name}/json`, { headers: CLUSTER_VIEW })
+      const found = await orUndefined(asked)
+      if (!found) continue
+      const platform = `${found.Os}/${found.Architecture}`
+      return { kind: 'saved', image, nodeId, id: found.Id, platform, config: found.Config ?? {} }
+    }
+  return undefined
 }

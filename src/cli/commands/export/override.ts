@@ -2,6 +2,7 @@
 // server Compose meets neither the guard nor live data. Pure.
 
 import { resolve } from 'node:path'
+import { builtRepository, RESERVED_DOMAIN } from '../../../api/images/built-image.ts'
 import { SCHEDULE } from '../../../api/settings/schedules.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { networksOf } from '../../compose/convert-objects.ts'
@@ -9,8 +10,10 @@ import { isExternal } from '../../compose/is-external.ts'
 import type { FileObjectModel, ServiceModel } from '../../compose/model.ts'
 import { isUserDefinedNetwork } from '../../compose/names.ts'
 import type { YamlMap, YamlValue } from '../../compose/write-yaml.ts'
+import { fileText } from '../compose/config.ts'
 import { type ClusterState, deployedService } from './cluster-state.ts'
-import type { ImageChoice } from './image-choices.ts'
+import type { ImageChoice, SavedImage } from './image-choices.ts'
+import { imageRecipe } from './image-recipe.ts'
 import type { Layout, PlacedMount } from './layout.ts'
 import type { ReadProject } from './read-project.ts'
 
@@ -28,20 +31,24 @@ export type ObjectSection = 'secrets' | 'configs'
 /** Only the deployed services get this profile. Their own could start others too, such as one that restores a dump. */
 export const DEPLOYED_PROFILE = 'exported'
 const IDLE_PROFILE = 'not-exported'
+/** Stands for `build: !override`, because a tree has no tags. The `target` or `secrets` of the project's build must not apply. */
+const REPLACED_BUILD = 'replaced-build'
 
 export function exportedName(stack: string): string {
   return `${stack}-export`
 }
 
-export function overrideTree(plan: ExportPlan): YamlMap {
+export function overrideText(plan: ExportPlan): string {
   const { services } = plan.project.model
-  return mapOf({
+  const tree = mapOf({
     services: new Map([...services].map(([key, service]) => [key, serviceOverride(key, service, plan)])),
     networks: networks(plan.project),
     volumes: volumes(plan),
     secrets: objects('secrets', plan),
     configs: objects('configs', plan),
   })
+  const text = fileText(exportedName(plan.project.stack), tree, 'yaml', false)
+  return text.replaceAll(`\n    ${REPLACED_BUILD}:\n`, '\n    build: !override\n')
 }
 
 /** Compose would run a scheduled job at once, and an external service has no image. */
@@ -66,7 +73,7 @@ export function valuePlace(
 }
 
 function serviceOverride(key: string, service: ServiceModel, plan: ExportPlan): YamlMap {
-  const { project, cluster, layout, images, hostnames } = plan
+  const { project, cluster, layout, hostnames } = plan
   const { profiles = [], container_name, depends_on = new Map(), scale, deploy } = service
   const isSingle = hasOwnData(key, layout) && (scale ?? deploy?.replicas ?? 1) > 1
   const isDeployed = deployedService(cluster, key).service !== undefined
@@ -74,8 +81,8 @@ function serviceOverride(key: string, service: ServiceModel, plan: ExportPlan): 
   const mounts = layout.mounts.filter((one) => one.service === key).flatMap((one) => bindOf(one, project) ?? [])
   const idle = [...depends_on.keys()].filter((other: string) => isIdle(project.model.services.get(other)))
   return mapOf({
-    ...imageKeys(service, images.get(key)),
-    build: buildKeys(service, project),
+    build: plan.images.get(key)?.kind === 'saved' ? undefined : buildKeys(service, project),
+    ...imageKeys(key, service, plan),
     container_name: newContainerName(service, plan),
     hostname: hostnames.get(key),
     profiles: isIdle(service) ? [IDLE_PROFILE] : isDeployed && profiles.length > 0 ? [DEPLOYED_PROFILE] : undefined,
@@ -91,13 +98,24 @@ function serviceOverride(key: string, service: ServiceModel, plan: ExportPlan): 
   })
 }
 
-function imageKeys(service: ServiceModel, choice: ImageChoice | undefined): Record<string, string> {
+function imageKeys(key: string, service: ServiceModel, plan: ExportPlan): Record<string, YamlValue> {
   if (isExternal(service)) return { image: 'external.invalid/none' }
-  if (!choice) return {}
-  // An older image with the build's name may lie on the engine.
-  if (choice.kind === 'built') return service.build ? { pull_policy: 'build' } : {}
-  const mayPull = choice.kind === 'pinned' || service.pull_policy !== 'never'
-  return { image: choice.image, pull_policy: mayPull ? 'missing' : 'never' }
+  const choice = plan.images.get(key)
+  if (choice?.kind === 'pinned') return { image: choice.image, pull_policy: 'missing' }
+  if (choice?.kind !== 'saved') return {}
+  // The cluster removes unused images with its own domain. Two builds at once must not have one name.
+  const repository = builtRepository(plan.project.stack, key).replace(RESERVED_DOMAIN, 'exported.invalid')
+  const build = mapOf({ context: `./${imagePlace(choice, plan)}`, args: imageRecipe(choice.config).args })
+  return { [REPLACED_BUILD]: build, image: `${repository}:${shortId(choice)}`, pull_policy: 'never' }
+}
+
+/** The folder with the files and the Dockerfile of an image. */
+export function imagePlace(image: SavedImage, { layout }: ExportPlan): string {
+  return `${layout.extra}/images/${shortId(image)}`
+}
+
+function shortId({ id }: SavedImage): string {
+  return id.replace('sha256:', '').slice(0, 12)
 }
 
 /** Only the merged file has lost the folder from which a context counts. */
@@ -128,8 +146,11 @@ function bindOf({ own, origin, place, target, isReadOnly }: PlacedMount, project
     !own.volume
   )
     return undefined
-  // Data that has got lost on the way to another machine must not start empty.
-  const bind = mapOf({ create_host_path: origin.kind !== 'stored' })
+  // An engine labels a volume by itself, but not the folder that takes its place.
+  const isLabelled = [...project.model.services.values()].some(({ volumes }) => volumes?.some(({ relabel }) => relabel))
+  const selinux = own?.relabel ?? (isLabelled ? 'z' : undefined)
+  // Data that has got lost on the way to another machine must not start empty. But Compose labels only a path that it may create.
+  const bind = mapOf({ create_host_path: origin.kind !== 'stored' || isLabelled, selinux })
   return mapOf({ type: 'bind', source: `./${place}`, target, read_only: isReadOnly || undefined, bind })
 }
 

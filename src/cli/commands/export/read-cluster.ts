@@ -2,14 +2,14 @@
 
 import { asksForKeptHostname, hasFreeHostname } from '../../../api/projects/may-keep-hostname.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
-import { type ApiClient, ignoreDaemonError, orUndefined } from '../../docker/client.ts'
-import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
+import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { readMovedIn } from '../../docker/moved-in.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { clusterVolumes } from '../up/deployed-project.ts'
 import { type ClusterState, deployedService } from './cluster-state.ts'
 import type { Layout } from './layout.ts'
 import { hasOwnData } from './override.ts'
+import { readContainer } from './read-container.ts'
 import type { ReadProject } from './read-project.ts'
 
 export function exportPath(stack: string): string {
@@ -52,17 +52,12 @@ export async function keptHostnames(
   const names = new Map<string, string>()
   for (const [key, { scale, deploy }] of model.services) {
     const { name: serviceName, service, task } = deployedService(cluster, key)
-    const id = task?.Status.ContainerStatus?.ContainerID
     const serviceLabels = service?.Spec.Labels ?? {}
     const slot = { spec: task?.Spec ?? {}, serviceId: service?.ID ?? '', serviceName, serviceLabels, slot: 1 }
     const isSingle = (scale ?? deploy?.replicas ?? 1) === 1 || hasOwnData(key, layout)
     const writes = layout.mounts.some((one) => one.service === key && one.origin.kind === 'stored' && !one.isReadOnly)
-    if (!id || !isSingle || !writes || !asksForKeptHostname(serviceLabels) || !hasFreeHostname(slot)) continue
-    const container = await client
-      .json<{ readonly Config: { readonly Hostname: string } }>('GET', `/containers/${id}/json`, {
-        headers: CLUSTER_VIEW,
-      })
-      .catch(ignoreDaemonError)
+    if (!isSingle || !writes || !asksForKeptHostname(serviceLabels) || !hasFreeHostname(slot)) continue
+    const container = await readContainer(client, task)
     if (container) names.set(key, container.Config.Hostname)
   }
   return names

@@ -1,7 +1,9 @@
 // What `export` prints when the folder is whole. Pure.
 
+import { parseBuiltImage } from '../../../api/images/built-image.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { hostnameOf } from './cluster-state.ts'
 import { addedName } from './compose-files.ts'
 import type { ImageChoice } from './image-choices.ts'
@@ -13,13 +15,13 @@ export interface Outcome {
   readonly output: string
   /** whether a service could write during the export */
   readonly wasWritten: boolean
+  /** as `undeployedEdits` returns them */
+  readonly edits: readonly string[] | undefined
   /** what tar has left out */
   readonly losses: readonly string[]
-  /** as in `Filled` */
-  readonly saved: ReadonlyMap<string, string>
 }
 
-export function reportText(plan: ExportPlan, { output, wasWritten, saved, losses }: Outcome): string {
+export function reportText(plan: ExportPlan, { output, wasWritten, edits, losses }: Outcome): string {
   const { project, cluster, layout, images } = plan
   const nodes = [...new Set(storedOf(layout).map(({ nodeId }) => hostnameOf(cluster, nodeId)))].sort()
   const data = [
@@ -29,20 +31,19 @@ export function reportText(plan: ExportPlan, { output, wasWritten, saved, losses
     ),
     ...layout.copies.map(({ path, place }) => `./${place} from ${path}`),
   ]
-  const commands = [
-    shellText(['cd', output]),
-    ...[...saved.values()].map((place) => `docker load -i ${place}`),
-    'docker compose up -d',
-  ]
+  const commands = [shellText(['cd', output]), 'docker compose up -d']
   return [
     section('Data:', data),
     section(
       'Images:',
-      [...images].map(([key, choice]) => `${key}: ${imageText(choice, saved)}`),
+      [...images].map(([key, choice]) => `${key}: ${imageText(choice)}`),
     ),
     section('Compose cannot take along:', leftBehind(plan)),
     project.whyMerged &&
       `Compose reads ${addedName('merged', project)} in place of the project's files, because ${printable(project.whyMerged)}.\n`,
+    edits
+      ? section("WARNING: Compose follows this folder's files and variables, which differ from what has run:", edits)
+      : `WARNING: these files could not be compared with what has run. \`${PROGRAM} up --dry-run\` says why.\n`,
     section('WARNING: some files have lost attributes on this file system. For example:', losses),
     wasWritten &&
       nodes.length > 1 &&
@@ -53,11 +54,11 @@ export function reportText(plan: ExportPlan, { output, wasWritten, saved, losses
     .join('')
 }
 
-function imageText(choice: ImageChoice, saved: Outcome['saved']): string {
-  if (choice.kind === 'built') return 'Compose builds it from the exported files'
+function imageText(choice: ImageChoice): string {
   if (choice.kind === 'pinned') return `pinned to ${choice.image}`
-  const where = saved.has(choice.image) ? 'so it is in the folder' : 'and no node has it, so Compose must pull it'
-  return `${choice.image} has no digest of a registry, ${where}`
+  const name = parseBuiltImage(choice.image) ? 'its build' : choice.image
+  if (choice.kind === 'saved') return `${name} is in the folder, for ${choice.platform}`
+  return `WARNING: no node has ${name}, so Compose builds or pulls what the files say`
 }
 
 function section(heading: string, lines: readonly string[]): string {

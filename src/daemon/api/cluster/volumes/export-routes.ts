@@ -67,14 +67,11 @@ export function exportRoutes(server: Server): readonly Route[] {
       {
         ...recorded,
         object: 'node',
-        purpose: "Returns the image `name` from the node's engine, as `docker save` does.",
+        purpose:
+          "Returns the files of the image `name` on the node's engine, as `docker export` does for a new container.",
         answer: 'a tar archive',
       },
-      (call, { view }) => {
-        const url = `/images/get?names=${encodeURIComponent(parameter(call, 'name'))}`
-        const request = { method: 'GET', url, headers: callerHeader(call.caller), body: Buffer.alloc(0) }
-        return relay(engineOf(server, view, find(view, 'node', call.id).id), request, call.response)
-      },
+      (call, { view }) => sendImage(engineOf(server, view, find(view, 'node', call.id).id), call),
     ),
     nodeRoute(
       'POST',
@@ -107,6 +104,24 @@ async function passOn(server: Server, call: Call, view: StoreView): Promise<void
   const headers = { ...callerHeader(call.caller), 'content-type': 'application/json' }
   const body = Buffer.from(JSON.stringify(request))
   await relay(engineOf(server, view, id), { method: 'POST', url: ON_NODE, headers, body }, call.response)
+}
+
+/** Only a container has the image's layers merged. It is never started. */
+async function sendImage(engine: Engine, call: Call): Promise<void> {
+  const headers = callerHeader(call.caller)
+  const container = { Image: parameter(call, 'name'), Entrypoint: ['none'], HostConfig: { NetworkMode: 'none' } }
+  const created = await engine.post(await engine.versionedUrl('/containers/create'), container, headers)
+  const { Id, message } = (tryJson(created.body.toString()) ?? {}) as { Id?: string; message?: string }
+  if (!Id) throw new CodedError('CONFLICT', `${engine.name} cannot open the image: ${message}`)
+  try {
+    await relay(
+      engine,
+      { method: 'GET', url: `/containers/${Id}/export`, headers, body: Buffer.alloc(0) },
+      call.response,
+    )
+  } finally {
+    await engine.get(await engine.versionedUrl(`/containers/${Id}?v=1`), 'DELETE', undefined, headers)
+  }
 }
 
 function engineOf(server: Server, view: StoreView, nodeId: string): Engine {
