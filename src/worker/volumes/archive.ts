@@ -17,6 +17,8 @@ export interface ArchiveFacts {
 }
 
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-']
+/** By default tar writes 10 KiB at a time, and every process on the way to the client pays for each piece. */
+const LARGE_RECORDS = '--record-size=256K'
 const END_OF_ARCHIVE = Buffer.alloc(1024)
 /** Room for the first entry with its extended attributes. */
 const HEAD_BYTES = 128 * 1024
@@ -39,7 +41,7 @@ export async function writeRenamed(
 ): Promise<void> {
   // With S, the targets of symbolic links stay as they are.
   const renaming = `--transform=s,${member === '.' ? '^\\.' : '.*'},${name},S`
-  const args = ['--create', '--format=posix', '--sparse', '--no-unquote', renaming, ...FLAGS]
+  const args = ['--create', '--format=posix', '--sparse', '--no-unquote', LARGE_RECORDS, renaming, ...FLAGS]
   const { child, ended } = startProgram('tar', [...args, `--directory=${directory}`, member], { signal, isLong: true })
   await Promise.all([ended, pipeline(child.stdout, output, { end: false })])
 }

@@ -18,7 +18,15 @@ export interface TarRun {
   warn(text: string): void
 }
 
-const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--no-unquote', '--file=-']
+const FLAGS = [
+  '--numeric-owner',
+  '--acls',
+  '--xattrs',
+  '--xattrs-include=*',
+  '--no-unquote',
+  '--record-size=256K',
+  '--file=-',
+]
 /** These lose nothing, and would hide the cause of a failure. */
 const QUIET = ['--warning=no-file-ignored', '--warning=no-timestamp']
 /** A file has changed while tar read it. The project's data does not come this way. */
@@ -34,7 +42,14 @@ export function requireTar(): void {
 
 /** Unpacks archives in a row. Returns only when tar has ended, so that the caller can delete the folder. */
 export async function unpack(archives: Readable, folder: string, { signal, warn }: TarRun): Promise<void> {
-  const args = ['--extract', '--same-owner', '--same-permissions', '--ignore-zeros', `--directory=${folder}`]
+  const args = [
+    '--extract',
+    '--same-owner',
+    '--same-permissions',
+    '--ignore-zeros',
+    '--read-full-records',
+    `--directory=${folder}`,
+  ]
   const { child, ended } = startProgram('tar', [...FLAGS, ...QUIET, ...args], { signal })
   child.stderr.once('data', (chunk: Buffer) => warn(chunk.toString().split('\n', 1)[0]!))
   const garbage = new BufferCollector()
