@@ -16,7 +16,7 @@ import { leftBehind } from '../../src/cli/commands/export/left-behind.ts'
 import { mountOrigins } from '../../src/cli/commands/export/mount-origins.ts'
 import type { ExportPlan } from '../../src/cli/commands/export/override.ts'
 import { readProject } from '../../src/cli/commands/export/read-project.ts'
-import { runningWriters, unreadableData } from '../../src/cli/commands/export/refusals.ts'
+import { missingFiles, runningWriters, unreadableData } from '../../src/cli/commands/export/refusals.ts'
 
 const OF_SHOP = { 'com.docker.stack.namespace': 'shop' }
 const node = (ID: string, State = 'ready'): NodeJson =>
@@ -206,6 +206,12 @@ t.test('a writer refuses the export, and so does data out of reach', async (t) =
   t.equal(unreadableData(stored, cluster), undefined)
   t.match(unreadableData(stored, { ...cluster, nodes: [node('n1', 'down')] }), 'shop_r on n1: its node is down')
   t.match(unreadableData(stored, { ...cluster, volumes: [record('n1', 'shop_r', [], 'missing')] }), 'it is missing')
+})
+
+t.test("a checkout without a deployed service's secret is refused", async (t) => {
+  const plan = planOf(t, `${app('secrets: [key]')}secrets: {key: {file: ./key.txt}}`, deployed([]))
+  t.match(missingFiles(plan), /would lack files.*shop\/key.txt/s)
+  t.equal(missingFiles({ ...plan, cluster: { ...plan.cluster, services: [] } }), undefined)
 })
 
 t.test('a change is not written through a link', async (t) => {

@@ -21,7 +21,7 @@ import { mountOrigins } from './mount-origins.ts'
 import type { ExportPlan } from './override.ts'
 import { announceExport, keptHostnames, readCluster, readTasks } from './read-cluster.ts'
 import { readProject } from './read-project.ts'
-import { runningWriters, unreadableData } from './refusals.ts'
+import { missingFiles, runningWriters, unreadableData } from './refusals.ts'
 import { reportText } from './report.ts'
 import { requireTar } from './tar.ts'
 import { undeployedEdits } from './undeployed-edits.ts'
@@ -37,7 +37,8 @@ export async function exportProject(context: Context, flags: Flags): Promise<voi
   const plan = await planExport(client, found)
   const stored = storedOf(plan.layout)
   const writers = runningWriters(stored, plan.cluster)
-  refuse(unreadableData(stored, plan.cluster) ?? withinData(output, plan) ?? (isSnapshot ? undefined : writers))
+  refuse(unreadableData(stored, plan.cluster) ?? missingFiles(plan) ?? withinData(output, plan))
+  if (!isSnapshot) refuse(writers)
   const edits = await undeployedEdits(context, flags, plan)
   for (const warning of plan.project.warnings) context.stderr.write(`${warning}\n`)
   context.stderr.write(`Exporting ${found.name} to ${printable(output)}\n`)

@@ -5,14 +5,16 @@ import { dataMounts } from '../../../api/mounts/data-mounts.ts'
 import { pathOfFolder } from '../../../api/mounts/stored-folders.ts'
 import { keptMounts } from '../../../api/mounts/written-files.ts'
 import type { ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
+import { packedMounts } from '../../../api/stacks/project-files.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { isReady } from '../cluster/node-state.ts'
 import { isUnconfirmed } from '../compose/is-unconfirmed.ts'
-import { type ClusterState, hostnameOf, nodeOf } from './cluster-state.ts'
+import { type ClusterState, deployedService, hostnameOf, nodeOf } from './cluster-state.ts'
 import { isSame } from './layout.ts'
-import type { Stored } from './mount-origins.ts'
+import { plainTarget, type Stored } from './mount-origins.ts'
+import type { ExportPlan } from './override.ts'
 
 const UNREADABLE = ['missing', 'unreachable', 'moving', 'restoring']
 
@@ -26,6 +28,25 @@ export function unreadableData(stored: readonly Stored[], cluster: ClusterState)
   })
   if (lines.length === 0) return undefined
   return `the export would lack data:\n  ${lines.join('\n  ')}\n\`${PROGRAM} status\` says how to get it back.`
+}
+
+/** undefined if this checkout has all files that `up` has sent. The cluster keeps them as secrets, which nobody can read back. */
+export function missingFiles({ project: { model, exists }, cluster, layout }: ExportPlan): string | undefined {
+  const paths = [...model.services].flatMap(([key, { secrets = [], configs = [] }]) => {
+    const container = deployedService(cluster, key).service?.Spec.TaskTemplate?.ContainerSpec
+    if (!container) return []
+    const sent = packedMounts(container).map(({ path }) => plainTarget(path))
+    return [
+      ...layout.mounts.flatMap(({ service, target, origin }) =>
+        service === key && origin.kind === 'local' && sent.includes(target) ? origin.path : [],
+      ),
+      ...secrets.flatMap(({ source = '' }) => model.secrets.get(source)?.file ?? []),
+      ...configs.flatMap(({ source = '' }) => model.configs.get(source)?.file ?? []),
+    ]
+  })
+  const missing = [...new Set(paths)].filter((path) => !exists(path)).map((path) => printable(path))
+  if (missing.length === 0) return undefined
+  return `the export would lack files that services have:\n  ${missing.join('\n  ')}\nCreate them, or export from the checkout that was deployed.`
 }
 
 /** undefined if no task writes to the data, or is about to. */
