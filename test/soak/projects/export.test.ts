@@ -55,9 +55,7 @@ async function carriedAway(
 ): Promise<ComposeInstallation> {
   await from.type(`cp -a ${folder} ${stick}/${name}`)
   const there = user(t, `moved/${name}`, { placeholder: '' }, away)
-  await there.type(
-    `rm placeholder; cp -a ${stick}/${name}/. .; for image in exported/images/*; do docker load -i $image; done`,
-  )
+  await there.type(`rm placeholder; cp -a ${stick}/${name}/. .`)
   return there
 }
 
@@ -152,7 +150,7 @@ secrets: {token: {environment: TOKEN}}
     'data/inner/old': 'old\n',
     'app.db': 'old\n',
     '../state': 'old\n',
-    'built/Dockerfile': 'FROM busybox\nCOPY Dockerfile /built\n',
+    'built/Dockerfile': 'FROM busybox\nCOPY Dockerfile /built\nRUN rm /bin/vi\n',
   })
   const flags = '-p tangle -f base.yaml -f more.yaml --env-file prod.env'
   await site.type(`swarmctl network create -d overlay edge; ${UP} ${flags} app many built cron`)
@@ -162,20 +160,24 @@ secrets: {token: {environment: TOKEN}}
   await site.type(`swarmctl compose -p tangle exec -T --index 1 many sh -c 'echo one >/own/f; echo all >/named/g'`)
   const counts = 'while :; do echo >>/data/count; echo >>/anon/count; usleep 2000; done'
   await site.type(`swarmctl compose -p tangle exec -T app sh -c '(${counts}) >/dev/null 2>&1 &'`)
-  const said = await site.type(`swarmctl export ${flags} --snapshot --output out`)
+  const said = await site.type(
+    `echo broken >built/Dockerfile; echo MORE=1 >>../app.env; swarmctl export ${flags} --snapshot --output out`,
+  )
   t.comment(said)
   for (const text of [
     /not of the same/,
+    /differ from what has run:\n {2}app: Env\[MORE\]\n\S/,
     /schedule of cron/,
     /external network edge/,
     /anon-many.own.2/,
-    /built: Compose builds/,
+    /built: its build is in the folder/,
   ])
     t.match(said, text)
 
   const there = await carriedAway(t, site, 'out', 'tangle')
   await there.type('docker compose up -d')
   t.equal(await there.type('docker compose ps -a --format "{{.Service}}" | xargs'), 'app built many')
+  await there.type(`docker compose exec -T built sh -c 'grep COPY /built && test ! -e /bin/vi'`)
   const reads =
     'cat /state /data/a /data/inner/b /app.db /media/* /anon/d /etc/nginx/* /run/secrets/token; echo " $WORD $FROM_FILE"; ls /inner'
   t.equal(
