@@ -1,6 +1,7 @@
 // The data and images of `swarmctl export`. Unlike a volume's archive, one request reads several volumes of a node at one moment, and
 // also folders, single files and written files. A manager passes it on to that node.
 
+import { LEVELS } from '../../../../api/feature-levels.ts'
 import { isVolumeName } from '../../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../../api/mounts/stored-folders.ts'
 import type { ExportRequest } from '../../../../api/projects/export-json.ts'
@@ -91,7 +92,9 @@ export function exportRoutes(server: Server): readonly Route[] {
 async function passOn(server: Server, call: Call, view: StoreView): Promise<void> {
   const { NodeID, Names = [], IsSnapshot } = decodeJson(call, requestDecoder)
   if (!NodeID) return void call.response.writeHead(204).end()
-  const { id } = find(view, 'node', NodeID)
+  const { id, olderLevel = Infinity } = find(view, 'node', NodeID)
+  if (olderLevel < LEVELS.stackCopies)
+    throw new CodedError('CONFLICT', `node ${nodeName(view, id)} cannot export data: upgrade its swarmd`)
   const records = Names.map((name) => view.volumesNamed(name).filter(({ nodeId }) => nodeId === id))
   const settings = records.map((found) => settingsOf(view, found))
   const Sources = records.map(([volume], at): Source => {
