@@ -13,7 +13,7 @@ import { deployRelease } from '../../src/manager/control/stacks/store-release.ts
 import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import { copyOf } from '../../src/manager/tasks/stack-copies.ts'
 import { aCopy } from '../support/a-copy.ts'
-import { CALLER } from './support/released-stack.ts'
+import { CALLER, shopJob } from './support/released-stack.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
 
 const LATEST = { AgoMs: 0 }
@@ -80,7 +80,10 @@ t.test("a copy's services start after all its data, on the nodes that suit them,
   t.same(c.store.servicesOfStack('staging'), [])
   t.match(release(), { state: 'running', steps: [{ reason: 'waiting for the data of shop' }] })
   t.match(await fill(LATEST), { State: 'running' })
+  await c.takeDown('n3')
   r.elect()
+  await c.clock.advance(30_000)
+  await c.bringBack('n3')
   await r.settle()
   t.match([state(), release()], [{ State: 'done', HasData: true }, { state: 'live' }])
   t.same([r.marks('n3', 'staging_data'), r.marks('n1', 'staging_uploads')], ['a@n1', 'a@n2'])
@@ -91,11 +94,7 @@ t.test(
   'a repeated request keeps the data; Replace fills anew, keeps the former data, and runs the jobs again',
   async (t) => {
     const { r, c, fill, deploy } = await start(t)
-    const job = {
-      ...service('staging', 'migrate', []),
-      Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
-    }
-    const specs = [...STAGING, { ...job, TaskTemplate: { ContainerSpec: { Image: 'done' } } }]
+    const specs = [...STAGING, shopJob('staging_migrate', 'exit-500', { Labels: { [STACK_LABEL]: 'staging' } })]
     const runs = (): number | undefined => c.store.byName('service', 'staging_migrate')?.jobStatus?.iteration
     await fill(LATEST)
     await deploy(specs)
@@ -135,7 +134,7 @@ t.test('after a failed fill no task of the copy starts, and the same request fil
   t.match([state(), release(), c.running('staging_shell').length], [{ State: 'done' }, { state: 'live' }, 1])
 })
 
-t.test('a failed Replace leaves the copy on its former data, and a later release goes on', async (t) => {
+t.test('a Replace waits five minutes for a node, and then leaves the copy on its former data', async (t) => {
   const { r, c, fill, deploy, state, release } = await start(t)
   await fill(LATEST)
   await deploy()
@@ -143,8 +142,10 @@ t.test('a failed Replace leaves the copy on its former data, and a later release
   r.mark('test')
   await fill({ ...LATEST, Replace: true })
   await deploy()
-  await c.changeNode('n3', ({ status }) => ({ status: { ...status, state: 'down' } }))
-  await r.settle()
+  await c.takeDown('n3')
+  await c.clock.advance(240_000)
+  t.match(state(), { State: 'running' })
+  await c.clock.advance(70_000)
   t.match([state(), release()], [{ State: 'failed', HasData: true, Error: 'node n3 is down' }, { state: 'failed' }])
   t.equal(r.marks('n1', 'staging_uploads'), 'a@n2 test@n1')
   await deploy([STAGING[1]!])

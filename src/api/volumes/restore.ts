@@ -64,7 +64,7 @@ export interface RestoreSource {
 
 /** The volume's last completed restore. */
 export interface VolumeRestored
-  extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId' | 'hasFiles'> {
+  extends Pick<VolumeRestore, 'id' | 'snapshotId' | 'takenAt' | 'replacedId' | 'hasFiles' | 'forCopy'> {
   readonly at: string
   /** the stamp of the restored data; the record has another one once that data was moved or replaced */
   readonly stamp: string

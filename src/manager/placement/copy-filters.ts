@@ -1,10 +1,11 @@
-// Keeps the tasks of a copy of a stack (api/stacks/stack-copy.ts) from starting where nothing could close them.
+// Keeps the tasks of a copy of a stack (api/stacks/stack-copy.ts) from starting without its data, or where nothing could close them.
 
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'
+import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { countText } from '../../lib/text/count-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { copyByLabels } from '../tasks/stack-copies.ts'
+import { copyByLabels, fillText } from '../tasks/stack-copies.ts'
 import { wayOutside } from '../tasks/way-outside.ts'
 import type { SharedFilter } from './filter.ts'
 
@@ -25,7 +26,8 @@ export function copyFilters(view: StoreView, { serviceLabels, spec }: Task): rea
   if (!copy) return []
   // Requests with such a spec are refused. But the leader's own rollback of a failed update can bring back one from before the closing.
   const way = copy.AllowsOutside ? undefined : wayOutside(view, serviceLabels, spec)
-  if (!way) return [NEW_ENOUGH]
-  const what = `its stack is a copy, and without --allow-outside no task runs that ${way.does}`
+  const ofWay = way && `its stack is a copy, and without --allow-outside no task runs that ${way.does}`
+  const what = copy.Fill.HasData ? ofWay : fillText(serviceLabels[STACK_LABEL] ?? '', copy)
+  if (!what) return [NEW_ENOUGH]
   return [{ check: () => false, asks: what, what, explain: () => what, dependsOnTasks: false }]
 }

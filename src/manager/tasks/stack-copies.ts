@@ -21,12 +21,6 @@ export function fillText(stack: string, { Source, Fill }: StackCopy): string {
   return `the data of ${Source} was not copied: ${Fill.Error}. Remove the cause and ${waysOut}`
 }
 
-/** Why no task of the stack may start; undefined unless it is a copy without whole data. */
-export function unfilledText(view: StoreView, stack: string | undefined): string | undefined {
-  const copy = copyOf(view, stack)
-  return copy?.Fill.HasData === false ? fillText(stack ?? '', copy) : undefined
-}
-
 /** Whether the copy gets or has got other data since a user's last release, whose migrations that data lacks. */
 export function isRefilled(view: StoreView, stack: string): boolean {
   const fill = copyOf(view, stack)?.Fill

@@ -48,7 +48,7 @@ import {
 } from './records/volume-users.ts'
 import type { RestoreJob } from './restores/restore-jobs.ts'
 import { jobUsing, tasksToStop } from './restores/restore-step.ts'
-import { isRestoring, type Restoring, restoredWith } from './restores/restores.ts'
+import { awaitedNodes, isRestoring, type Restoring, restoredWith } from './restores/restores.ts'
 import { uncovered } from './survey/found-data.ts'
 import { lineStep } from './survey/line-step.ts'
 
@@ -146,6 +146,7 @@ function whileDownloading(view: StoreView, volumes: readonly Restoring[], nowMs:
   if (!next) return undefined
   if (next.restore.from) {
     const others = restoredWith(view, next).filter(({ id }) => id !== next.id)
+    if ([next, ...others].some((volume) => awaitedNodes(view, volume).length > 0)) return REST
     return { kind: 'restore', step: 'read', nodeId: next.restore.toNodeId, volumes: [next, ...others] }
   }
   const untilMs = restoreRetryAtMs(next, nowMs)

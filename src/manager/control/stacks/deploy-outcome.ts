@@ -8,6 +8,7 @@ import { isSameSpec } from '../../../api/specs/spec-equality.ts'
 import { revisionsIn } from '../../releases/history.ts'
 import { plannedSteps } from '../../releases/release-steps.ts'
 import type { StoreView } from '../../store/types.ts'
+import { isRefilled } from '../../tasks/stack-copies.ts'
 
 type Options = Pick<DeployRequest, 'Prune' | 'RollbackOnFailure' | 'StartEnded' | 'FirstStartMs'>
 
@@ -40,6 +41,7 @@ function leadsTo(
   { Prune, RollbackOnFailure, FirstStartMs }: Options,
 ): boolean {
   if (release.state !== 'running' || release.steps.some(({ state }) => state === 'failed')) return false
+  if (isRefilled(view, release.stack)) return false
   if (!release.asker || (RollbackOnFailure && !release.rollsBackOnFailure)) return false
   if (FirstStartMs !== undefined && FirstStartMs !== release.firstStartMs) return false
   const revisions = revisionsIn(view, release)

@@ -266,7 +266,7 @@ function startNotice(
   const here = view.volumeAt(nodeId, name)
   if (data.kind === 'own' && data.volume !== here) return borrowText(view, data.volume, nodeId)
   const restored = here?.restored?.stamp === here?.stamp ? here?.restored : undefined
-  if (here && restored && (task.meta.createdAt <= restored.at || here.usedAt <= restored.at))
+  if (here && restored && !restored.forCopy && (task.meta.createdAt <= restored.at || here.usedAt <= restored.at))
     return `runs on a restored backup: the volume ${name} has its data of ${toSecond(restored.takenAt)}`
   if (here?.recovery && (task.meta.createdAt <= here.recovery.at || here.usedAt <= here.recovery.at))
     return recoveryText(name, here.recovery)

@@ -50,13 +50,16 @@ interface Holding {
 const LONG_PASS_MS = 5_000
 const MAX_LIVE_PASSES = 3
 
-/** Copies most of the data while tasks write to it. */
+/** Copies most of the data while tasks write to it. Each pair of nodes sends one volume at a time. */
 export async function approach(legs: readonly Leg[], context: LegContext): Promise<void> {
   const { clock } = context
+  const inTurn = async (some: readonly Leg[]): Promise<void> => {
+    for (const leg of some)
+      await withReceivers([leg], { isLive: true, pauses: false }, context, ([one]) => send(one!, () => {}, context))
+  }
   for (let pass = 0; pass < MAX_LIVE_PASSES; pass++) {
     const startMs = clock.nowMs()
-    for (const leg of legs)
-      await withReceivers([leg], { isLive: true, pauses: false }, context, ([one]) => send(one!, () => {}, context))
+    await Promise.all([...groupBy(legs, ({ nodeIds }) => nodeIds.join()).values()].map(inTurn))
     if (clock.nowMs() - startMs < LONG_PASS_MS) return
   }
 }

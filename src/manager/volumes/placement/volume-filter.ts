@@ -5,7 +5,6 @@ import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import { type DataMount, dataMounts } from '../../../api/mounts/data-mounts.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
-import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { mayWriteBeside } from '../../../api/tasks/write-beside.ts'
 import type { Filter } from '../../placement/filter.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
@@ -20,7 +19,6 @@ import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { sharedPlacesOf } from '../../tasks/shared-places.ts'
 import { isDown, isLive, mayRun } from '../../tasks/slots.ts'
-import { unfilledText } from '../../tasks/stack-copies.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
 import { ambiguityText, restoreWaitText, unheardText } from '../advice/wait-texts.ts'
 import { claimedBy } from '../claims/binding.ts'
@@ -62,15 +60,11 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   const replaced = [...folders, ...foldersInMotion(view, task)]
   const followed = followedFolder(view, task)
   const outdated = outdatedSide(view, task)
-  const unfilled = unfilledText(view, task.serviceLabels[STACK_LABEL])
-  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed && !outdated && !unfilled)
-    return undefined
+  if (mounts.length + replaced.length + own.length === 0 && !excluded && !followed && !outdated) return undefined
   const closed = new Set([...mounts.flatMap(({ name }) => closedFor(view, name)), ...replaced.flatMap(closedNodes)])
   const ties: Tie[] = []
   let preferredNodeId: string | undefined
-  let waitText = outdated
-    ? `this version of the service mounts ${outdated}: run \`swarmctl up\``
-    : (unfilled ?? excluded?.text)
+  let waitText = outdated ? `this version of the service mounts ${outdated}: run \`swarmctl up\`` : excluded?.text
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)

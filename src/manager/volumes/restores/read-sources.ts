@@ -11,7 +11,7 @@ import { approach, type Leg, type LegContext, sendFrozen } from '../moves/legs.t
 import { nodeObstacle, sourceObstacle } from '../moves/targets.ts'
 import { nodeName } from '../records/volume-texts.ts'
 import { labelsInEffect, lineageOf } from '../records/volume-users.ts'
-import type { Restoring } from './restores.ts'
+import { awaitedNodes, type Restoring } from './restores.ts'
 
 export interface ReadContext extends LegContext {
   readonly view: StoreView
@@ -27,7 +27,12 @@ export async function readSources(
   const { view, commands, clock, signal } = context
   const sources = volumes.flatMap(({ restore }) => restore.from ?? [])
   const legs = volumes.map((volume) => legOf(volume, generation, context))
-  requireReadable(view, sources)
+  const requireUnchanged = (): void => {
+    if (volumes.some((volume) => awaitedNodes(view, volume).length > 0))
+      throw new CodedError('NODE_UNREACHABLE', 'a node of the copy or of its source is down')
+    requireReadable(view, sources)
+  }
+  requireUnchanged()
   await approach(legs, context)
   const settings = sources.map(({ nodeId, name }) => {
     const record = view.volumeAt(nodeId, name)
@@ -43,7 +48,7 @@ export async function readSources(
   const takenAt = formatTime(clock.wallMs())
   await sendFrozen(legs, { maxPauseMs: Math.max(...limits), keepsLineages: true }, context)
   // A source that has moved meanwhile has left outdated files behind, which do not fit the others.
-  requireReadable(view, sources)
+  requireUnchanged()
   for (const { nodeIds, receive } of legs)
     await commands.call(nodeIds[1], { kind: 'seal', id: receive.volume.id, generation }, signal)
   return takenAt

@@ -5,7 +5,9 @@
 import type { Task } from '../../../api/objects.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
+import { parseTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
+import { endOfWait } from '../../loop/waits.ts'
 import type { StoreView, Transaction } from '../../store/types.ts'
 import { isRunningMigration } from '../../tasks/migrations.ts'
 import { isJob } from '../../tasks/service-settings.ts'
@@ -15,7 +17,19 @@ import { nodeName, toSecond } from '../records/volume-texts.ts'
 import { isLost, tasksUsing } from '../records/volume-users.ts'
 import { hasPlacedNamesake, isDispensable } from './found-files.ts'
 import { byUrgency, isMisplaced, isUnplaced, placeRestore } from './restore-places.ts'
-import { cancelRestore, failFill, isInstalling, isRestoring, type Restoring, resumed, unplaced } from './restores.ts'
+import {
+  awaitedNodes,
+  cancelRestore,
+  failFill,
+  isInstalling,
+  isRestoring,
+  type Restoring,
+  resumed,
+  unplaced,
+} from './restores.ts'
+
+/** Enough for a reboot. A pipeline must not wait for ever for a node that is lost. */
+const FILL_AWAITS_NODE_MS = 300_000
 
 /** The transactions that advance all restores. Each changes other volumes. */
 export function advanceRestores(view: StoreView, context: ReconcileContext): readonly Transaction[] {
@@ -46,13 +60,16 @@ function advance(view: StoreView, members: readonly Restoring[], { nowMs, random
   const found = members.filter((volume) => volume.restore.isForLoss && !isLost(view, volume))
   if (found.length > 0) return found.map((volume) => cancelRestore(volume, undefined, nowMs))
   const misplaced = members.filter((volume) => volume.restore.toNodeId !== '' && isMisplaced(view, volume))
-  // Only the request knows where a copy's services can run, because they may not exist yet.
-  const [lacking] = misplaced
-  if (lacking?.restore.forCopy) return failFill(view, members, misplacedText(view, lacking), nowMs)
+  const failure = fillFailure(view, members, nowMs)
+  if (failure) return failFill(view, members, failure, nowMs)
   const isDownloaded = misplaced.length === 0 && members.every(({ restore }) => restore.reached)
   if (!isDownloaded)
     return members.flatMap((volume) =>
-      misplaced.includes(volume) ? updated(unplaced(volume), {}) : volume.move ? updated(resumed(volume), {}) : [],
+      misplaced.includes(volume) && !volume.restore.forCopy
+        ? updated(unplaced(volume), {})
+        : volume.move
+          ? updated(resumed(volume), {})
+          : [],
     )
   if (members.every(({ move, restore }) => move && restore.reached === 'stopped'))
     return members.map((volume) => updated(volume, { move: { ...volume.move!, phase: 'installing' } }))
@@ -69,9 +86,23 @@ function advance(view: StoreView, members: readonly Restoring[], { nowMs, random
   })
 }
 
-function misplacedText(view: StoreView, { spec, restore: { toNodeId } }: Restoring): string {
-  const fact = isDown(view.get('node', toNodeId)) ? 'is down' : `can no longer take ${spec.Name}`
-  return `node ${nodeName(view, toNodeId)} ${fact}`
+/**
+ * Why the fill of a copy ends; empty if it goes on, and for any other restore. It cannot change to another node, because only its request
+ * knows where the copy's services can run.
+ */
+function fillFailure(view: StoreView, members: readonly Restoring[], nowMs: number): string {
+  if (!members[0]?.restore.forCopy) return ''
+  for (const volume of members) {
+    const { spec, restore } = volume
+    const away = awaitedNodes(view, volume).find((id) => {
+      const { downSince } = view.get('node', id) ?? {}
+      return !downSince || endOfWait(parseTime(downSince), FILL_AWAITS_NODE_MS, nowMs) <= nowMs
+    })
+    if (away) return `node ${nodeName(view, away)} is down`
+    if (!isDown(view.get('node', restore.toNodeId)) && isMisplaced(view, volume))
+      return `node ${nodeName(view, restore.toNodeId)} can no longer take ${spec.Name}`
+  }
+  return ''
 }
 
 /** The tasks that must end before the volume's data is replaced. Those of a node that is down cannot report their end. */
@@ -98,7 +129,8 @@ export function restoreText(view: StoreView, volume: Restoring): string {
     const place = placeRestore(view, volume)
     return place.kind === 'node' ? 'a node is being chosen' : `no node can take it yet (${place.reason})`
   }
-  if (isDown(view.get('node', restore.toNodeId))) return `${node} is down`
+  const [away] = awaitedNodes(view, volume)
+  if (away) return `node ${nodeName(view, away)} is down`
   if (!restore.reached)
     return `${node} ${restore.from ? `copies it from node ${nodeName(view, restore.from.nodeId)}` : 'downloads it'}`
   if (isInstalling(volume))

@@ -11,6 +11,7 @@ import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
 import type { ReconcileContext } from '../../loop/controller.ts'
 import type { Change, StoreView, Transaction } from '../../store/types.ts'
+import { isDown } from '../../tasks/slots.ts'
 import { updated } from '../claims/binding.ts'
 import { withLostBranch } from '../records/late-writes.ts'
 import { isLost } from '../records/volume-users.ts'
@@ -40,6 +41,11 @@ export function restoredWith(view: StoreView, { restore }: Restoring): readonly 
     .list('volume')
     .filter(isRestoring)
     .filter((other) => other.restore.id === restore.id && !isInstalling(other))
+}
+
+/** The nodes that the restore needs, and that are down. */
+export function awaitedNodes(view: StoreView, { restore: { toNodeId, from, reached } }: Restoring): readonly string[] {
+  return [toNodeId, ...(from && !reached ? [from.nodeId] : [])].filter((id) => isDown(view.get('node', id)))
 }
 
 /** Whether the target node may have replaced the volume's data already. */
@@ -171,6 +177,7 @@ export function completeRestore(
       keptOn,
       generation,
       ...(replacedId && { replacedId }),
+      ...(restore.forCopy && { forCopy: restore.forCopy }),
       ...(hasFiles && { hasFiles }),
     },
   })
