@@ -1,7 +1,7 @@
 // The values of `backup restore --at`.
 
 import t from 'tap'
-import { parseMoment } from '../../src/cli/commands/backup/parse-moment.ts'
+import { parseMoment } from '../../src/cli/commands/volume/parse-moment.ts'
 import { parseTime } from '../../src/lib/time/clock.ts'
 
 const NOW_MS = parseTime('2026-03-01T23:30:00Z')

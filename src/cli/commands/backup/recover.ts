@@ -16,8 +16,8 @@ import { noteRestoredEncryption } from '../encryption-notes.ts'
 import { warnOfRestoredUsers } from '../rbac-shared.ts'
 import { warnOfRestoredPorts } from '../restored-ports.ts'
 import { availability, joinFlags, listenAddress, printJoinCommands, printUnlockKey } from '../swarm/commands.ts'
+import { parseMoment } from '../volume/parse-moment.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
-import { parseMoment } from './parse-moment.ts'
 import { passwordOf, REPOSITORY_FLAGS, readRepositoryFlags } from './repository-flags.ts'
 
 const MAX_NAMED_VOLUMES = 10

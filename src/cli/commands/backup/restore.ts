@@ -10,29 +10,23 @@ import { DAMAGED_SUFFIX } from '../../../api/messages/backup-commands.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { listedReference } from '../../../api/volumes/references.ts'
-import { bytesSize, humanDuration } from '../../../lib/go-text/units.ts'
+import { bytesSize } from '../../../lib/go-text/units.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
-import { parseTime, sleep } from '../../../lib/time/clock.ts'
-import { NO_PROGRESS_MS, NoProgressTimer, noProgressText } from '../../../lib/time/no-progress.ts'
 import { localZone } from '../../../lib/time/time-zone.ts'
 import type { Command, Context } from '../../command.ts'
-import { RetryingReader } from '../../docker/retrying-reader.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { type Flags, noWaitFlag, switchType, textType } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
-import { ProgressDisplay } from '../../output/progress-display.ts'
 import { confirm } from '../../prompts.ts'
-import { transferText } from '../volume/transfers.ts'
+import { momentText } from '../volume/moment-text.ts'
+import { parseMoment } from '../volume/parse-moment.ts'
+import { followProgress, type Reading, type VolumeProgress } from '../volume/restore-progress.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
 import { askBackups } from './ask-backups.ts'
 import { clusterFlag, clusterOf } from './cluster-flag.ts'
-import { parseMoment } from './parse-moment.ts'
 
-const POLL_MS = 300
 /** The command waits this long for the tasks to start again. It succeeds even if they do not. */
 const START_WITHIN_MS = 30_000
-/** An election and a restart of the daemon must not end the wait. */
-const UNREACHABLE_MS = 60_000
 
 async function restore(context: Context, flags: Flags, [Name = '']: readonly string[]): Promise<void> {
   const { stdout, clock, environment } = context
@@ -100,7 +94,7 @@ async function begin(context: Context, flags: Flags, request: RestoreRequest): P
 
 function linesOf({ State, Volumes, Notes }: RestoreJson, nowMs: number): readonly string[] {
   const lines = Volumes.map(({ Name, Snapshot, TakenAt, SizeBytes }) => {
-    const time = `${TakenAt.slice(0, 19)}Z (${humanDuration(nowMs - parseTime(TakenAt)).toLowerCase()} ago)`
+    const time = momentText(TakenAt, nowMs)
     return `${Name} ${State === 'done' ? 'was restored earlier from' : 'gets'} the snapshot ${Snapshot.slice(0, 8)} of ${time}, ${bytesSize(SizeBytes)}.`
   })
   return [...lines, ...Notes]
@@ -140,40 +134,31 @@ async function follow(
 ): Promise<readonly VolumeJson[]> {
   const { clock } = context
   const client = await context.client()
-  const reader = new RetryingReader(clock, UNREACHABLE_MS)
-  const display = new ProgressDisplay(context.stdout, context.pasteable)
-  const interrupted = context.interrupted()
-  const noProgress = new NoProgressTimer()
   const goesOn = `The cluster keeps trying; \`${stopCommand}\` ends that.`
   const query = {
     filters: JSON.stringify({
       name: wanted.map(({ Name }) => (isFolder(Name) ? Name : Name.slice(Name.indexOf('/') + 1))),
     }),
   }
-  const advised = new Set<string>()
   let doneMs: number | undefined
-  for (; !interrupted.aborted; await sleep(clock, POLL_MS, interrupted)) {
-    const listed = await reader.read(() => client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query }))
-    if (!listed) continue
+  const read = async (): Promise<Reading<readonly VolumeJson[]>> => {
+    const listed = await client.json<readonly VolumeJson[]>('GET', '/swarmd/volumes', { query })
     requireNoFailure(wanted, listed, goesOn)
     const volumes = wanted.map((one) => current(one, listed))
-    const actions = volumes.map(actionOf)
-    for (const [at, action] of actions.entries()) if (action) display.update({ id: wanted[at]!.Name, action })
-    // A terminal cuts a progress line to its width, so a command needs a line of its own.
-    for (const advice of volumes.flatMap(({ Restore }) => Restore?.Advice ?? [])) {
-      if (!advised.has(advice)) display.message(`The restore waits, because ${advice}.`)
-      advised.add(advice)
+    const isDone = volumes.every(({ Restore }) => !Restore)
+    if (isDone) doneMs ??= clock.nowMs()
+    const isLate = doneMs !== undefined && clock.nowMs() - doneMs >= START_WITHIN_MS
+    return {
+      volumes: volumes.map((volume, at) => progressOf(wanted[at]!.Name, volume)),
+      messages: volumes
+        .flatMap(({ Restore }) => Restore?.Advice ?? [])
+        .map((advice) => `The restore waits, because ${advice}.`),
+      result: isDone && (isLate || !volumes.some(isSettling)) ? volumes : undefined,
     }
-    if (volumes.every(({ Restore }) => !Restore)) {
-      doneMs ??= clock.nowMs()
-      if (!volumes.some(isSettling) || clock.nowMs() - doneMs >= START_WITHIN_MS) return volumes
-    }
-    const progress = volumes.map(({ Restore, Transfer }) => `${Restore?.Status} ${Transfer?.Bytes}`).join()
-    if (noProgress.lastedMs(progress, clock.nowMs()) >= NO_PROGRESS_MS)
-      throw new CliError(`the restore has not ended, but ${noProgressText(NO_PROGRESS_MS)}\n${goesOn}`)
   }
-  display.message('Operation continuing in background.')
-  return []
+  const restored = await followProgress(context, { title: 'the restore', advice: goesOn, read })
+  if (!restored) context.stdout.write('Operation continuing in background.\n')
+  return restored ?? []
 }
 
 /** The replaced data gets its record a moment after the restore, and `volume use` needs that. */
@@ -200,10 +185,9 @@ function current({ ID, RestoreID, Name }: RestoredVolumeJson, listed: readonly V
   throw new CliError(`the restore of ${Name} was stopped`)
 }
 
-function actionOf({ Restore, Transfer, Starting }: VolumeJson): string | undefined {
-  if (!Restore) return Starting && 'starting its tasks'
-  const hasBytes = Restore.Phase === 'downloading' && Transfer !== undefined && Transfer.Bytes > 0
-  return `${Restore.Status}${hasBytes ? `: ${transferText(Transfer)}` : ''}`
+function progressOf(name: string, { Restore, Transfer, Starting }: VolumeJson): VolumeProgress {
+  if (!Restore) return { name, status: Starting && 'starting its tasks' }
+  return { name, status: Restore.Status, transfer: Restore.Phase === 'downloading' ? Transfer : undefined }
 }
 
 export const restoreCommand: Command = {

@@ -4,6 +4,7 @@ import type { ServiceJson } from '../../../api/responses/docker-json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
+import { readCopy } from '../../docker/stack-copy.ts'
 import { CliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
@@ -23,7 +24,8 @@ export async function outdatedFolderWarnings(
   const volumes = new Set(
     mounts.flatMap(({ Source = '' }) => (starts.some((start) => Source.startsWith(start)) ? Source : [])),
   )
-  if (volumes.size === 0) return []
+  // The folders of a copy's checkout have never had its data, and may have that of the source.
+  if (volumes.size === 0 || (await readCopy(await context.client(), stack))) return []
   const paths = await pathsByVolume(context, flags, stack, services)
   return [...volumes].sort().map((volume) => {
     const path =

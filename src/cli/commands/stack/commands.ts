@@ -1,5 +1,6 @@
 // The commands of `swarmctl stack`.
 
+import { compareText } from '../../../lib/text/compare-text.ts'
 import type { Command } from '../../command.ts'
 import { writeConfig } from '../../compose/write-config.ts'
 import {
@@ -15,6 +16,7 @@ import { openFlags } from '../open-flags.ts'
 import { WHICH_RESTORE } from '../which-backup.ts'
 import { buildFlag } from './builds.ts'
 import { composeFlags, readCompose } from './compose-input.ts'
+import { copyFlags } from './copy/copy-flags.ts'
 import { deployStack, showPlan } from './deploy.ts'
 import { exceptionCommands } from './exceptions.ts'
 import { listStackServices, listStacks, listStackTasks } from './listings.ts'
@@ -146,11 +148,13 @@ export const stackCommands: readonly Command[] = [
   swarmctl stack deploy -c base.yml -c production.yml --prune web
   swarmctl stack deploy -c compose.yml --rollback-on-failure web
   swarmctl stack deploy -c compose.yml web api      # its service api alone
+  swarmctl stack deploy -c compose.yml --data-from web staging
   swarmctl stack plan -c compose.yml -o plan.json web    # look first,
   swarmctl stack deploy --plan plan.json          # then do just that`,
     flags: [
       buildFlag,
       ...composeFlags,
+      ...copyFlags,
       detachFlag,
       keepScaleFlag,
       leaveVolumeFlag,
@@ -167,7 +171,7 @@ export const stackCommands: readonly Command[] = [
       strictFlag,
       timeoutFlag,
       registryAuthFlag,
-    ],
+    ].sort((a, b) => compareText(a.name, b.name)),
     operands: { min: 0, max: undefined },
     run: deployStack,
   },

@@ -21,12 +21,19 @@ import { withLastWarnings } from '../last-warnings.ts'
 import { applyPlan, removeSurplus } from './apply-plan.ts'
 import { buildImages, buildPlannedImages, modelToDeploy } from './builds.ts'
 import { checkImages, readCompose } from './compose-input.ts'
+import { type CopyChoice, copyChoice } from './copy/copy-flags.ts'
+import { type CopySite, readCopySite } from './copy/copy-site.ts'
+import { type CopyPlan, planCopy } from './copy/plan-copy.ts'
+import { refusalAdvice } from './copy/refusal-advice.ts'
+import { RunningFill } from './copy/running-fill.ts'
+import { asInSource, withSourceImages } from './copy/source-images.ts'
 import {
   type DesiredStack,
   desiredStack,
   type ImageChoice,
   pinImages,
   skippedJobWarnings,
+  specsOf,
   wantedStack,
   withSpecs,
 } from './desired-stack.ts'
@@ -56,6 +63,15 @@ export interface Prepared {
   readonly warnings: ReadonlyMap<string, string>
   /** sends the images of --build to the nodes */
   readonly sendImages: () => Promise<void>
+  /** undefined if the stack is no copy, and does not become one */
+  readonly site?: CopySite | undefined
+}
+
+/** What a deployment changes after it has sent the images, and before it stores the release. */
+export interface Preceding {
+  readonly copy?: CopyPlan | undefined
+  /** It comes after the copy's fill has begun, because that decides on which nodes the services have their data. */
+  readonly placeData?: () => Promise<void>
 }
 
 /** Loaded Compose files, and the stack that they are for. */
@@ -68,6 +84,8 @@ export interface StackSource {
   readonly isProject?: true
   /** the answer of `requireManager`, if the caller has it; the engine starts several programs for each such answer */
   readonly info?: InfoJson
+  /** It is called once the files are checked, and the daemon is known to be a manager. */
+  readonly readSite: () => Promise<CopySite | undefined>
   /** what the files have and a deployment ignores */
   readonly warnings: readonly string[]
   /** adds what Compose's model has no keys for */
@@ -76,14 +94,17 @@ export interface StackSource {
 
 export async function deployStack(context: Context, flags: Flags, operands: readonly string[]): Promise<void> {
   const asked = releaseFlags(flags)
+  const choice = copyChoice(context, flags, operands.slice(1))
   const client = await context.client()
   const file = flags.maybe('plan')
   const prepared =
     file === undefined
-      ? await prepare(context, client, flags, operands)
+      ? await prepare(context, client, flags, operands, choice)
       : await asPlanned(context, client, flags, operands, file)
+  const copy = prepared.site && (await planCopy(context, prepared.site, specsOf(prepared.desired)))
   refuseAll(await leftVolumeTexts(client, prepared, flags.list('leave-volume')))
-  await withLastWarnings(context, (last) => deployPrepared(context, flags, prepared, { ...asked, last }))
+  if (copy) context.stdout.write(context.pasteable(copy.text))
+  await withLastWarnings(context, (last) => deployPrepared(context, flags, prepared, { ...asked, last }, { copy }))
 }
 
 export async function deployPrepared(
@@ -91,6 +112,7 @@ export async function deployPrepared(
   flags: Flags,
   prepared: Prepared,
   asked: ReleaseFlags & Pick<ReleaseChoice, 'last'>,
+  { copy, placeData }: Preceding = {},
 ): Promise<void> {
   const client = await context.client()
   const { stack, desired, plan, warnings } = prepared
@@ -100,6 +122,7 @@ export async function deployPrepared(
     rollsBackOnFailure: switchOr(flags, 'rollback-on-failure', desired.rollsBackOnFailure),
     isPlanFixed: flags.changed('plan'),
     sendAuth: flags.on('with-registry-auth'),
+    takesData: flags.changed('data-from'),
     told: new Set(plan.Warnings),
     warnings,
   }
@@ -107,7 +130,10 @@ export async function deployPrepared(
   const releases = isRun ? undefined : await releasesFor(context, prepared, choice)
   for (const warning of plan.Warnings ?? []) context.stderr.write(`${warning}\n`)
   await prepared.sendImages()
-  if (releases) return await deployRelease(context, releases, prepared, choice)
+  const isFilling = (await copy?.apply(specsOf(desired))) === true
+  const fill = isFilling ? new RunningFill(context, stack, choice) : undefined
+  await (fill ? fill.explaining(async () => await placeData?.()) : placeData?.())
+  if (releases) return await deployRelease(context, releases, prepared, choice, fill)
   const due = isRun ? await planInTurn(context, stack, desired, choice) : plan
   const deployed = await applyPlan(context, client, desired, due, { ...choice, undoesOnRefusal: true })
   // A run's service has no tasks to wait for. Its plan expects a release, and so would remove objects that the oldest one still needs.
@@ -121,7 +147,7 @@ export async function showPlan(context: Context, flags: Flags, operands: readonl
   if (format !== 'text' && format !== 'json')
     throw new CliError(`invalid format ${quote(format)}: must be text or json`)
   const client = await context.client()
-  const prepared = await prepare(context, client, flags, operands)
+  const prepared = await prepare(context, client, flags, operands, {})
   const { desired, plan } = prepared
   await reviewPlan(context, prepared)
   for (const text of await leftVolumeTexts(client, prepared, [])) context.stderr.write(`${text}\n`)
@@ -148,6 +174,7 @@ async function prepare(
   client: ApiClient,
   flags: Flags,
   operands: readonly string[],
+  choice: CopyChoice,
 ): Promise<Prepared> {
   const [stack = '', ...only] = operands
   if (stack === '') throw new CliError('a STACK is required without --plan')
@@ -156,7 +183,8 @@ async function prepare(
   const onWarning = (text: string) => void warnings.push(text)
   const files = await readCompose(context, flags, { onWarning, isBuilding: flags.on('build') })
   for (const text of meaningWarnings(files, only)) context.stderr.write(`${text}\n`)
-  const prepared = await prepareStack(context, client, flags, { stack, only, files, warnings })
+  const readSite = () => readCopySite(client, stack, choice)
+  const prepared = await prepareStack(context, client, flags, { stack, only, files, warnings, readSite })
   for (const text of await handMadeWarnings(client, files, stack, only)) context.stderr.write(`${text}\n`)
   return prepared
 }
@@ -185,6 +213,7 @@ export async function prepareStack(
   const asked = complete(desiredStack(stack, model, { only, existing, prune: flags.on('prune'), keepsScale }))
   for (const text of skippedJobWarnings(model, source.isProject ? [] : only)) context.stderr.write(`${text}\n`)
   const info = source.info ?? (await requireManager(client))
+  const copy = await source.readSite()
   const known = await withKnownDependencies(client, asked.services, onWarning)
   const { services, warning } = withoutHostAccess(known, info.Swarm?.Cluster?.Spec)
   if (warning !== undefined) {
@@ -209,10 +238,18 @@ export async function prepareStack(
   const built = await buildImages(context, client, flags, { stack, files }, services)
   const withBuilds = withSpecs({ ...wanted, services: built.services }, (spec) => {
     const before = currentSpecs.find(({ Name }) => Name === spec.Name)
-    return source.isProject ? spec : withImageVolumesOf(before, spec)
+    return source.isProject ? spec : withImageVolumesOf(before ?? (copy && asInSource(copy, spec)), spec)
   })
-  const { desired, warnings } = await pinImages(context, client, withBuilds, current, choice)
-  return { stack, desired, plan: await makePlan(client, stack, wantedStack(desired)), warnings, sendImages: built.send }
+  const isLikeSource = copy !== undefined && choice.resolve !== 'always'
+  const chosen = isLikeSource ? withSourceImages(copy, withBuilds, currentSpecs) : withBuilds
+  const { desired, warnings } = await pinImages(context, client, chosen, current, choice)
+  const plan = await makePlan(client, stack, wantedStack(desired)).catch((error: unknown) => {
+    const advice = copy ? refusalAdvice(copy, specs) : []
+    throw error instanceof DaemonError && advice.length > 0
+      ? new CliError([error.message, ...advice].join('\n'))
+      : error
+  })
+  return { stack, desired, plan, warnings, sendImages: built.send, site: copy }
 }
 
 export async function replanned(client: ApiClient, prepared: Prepared, desired: DesiredStack): Promise<Prepared> {
@@ -234,7 +271,9 @@ async function asPlanned(
     throw new CliError(`the plan is for stack ${stack}: leave out ${operands.join(' ')}`)
   }
   const forFiles = flags.changed('compose-file') ? [] : ['env-file']
-  const wrong = [...forFiles, 'keep-scale', 'prune', 'resolve-image', 'strict'].find((name) => flags.changed(name))
+  const wrong = [...forFiles, 'allow-outside', 'keep-scale', 'prune', 'resolve-image', 'strict'].find((name) =>
+    flags.changed(name),
+  )
   if (wrong) throw new CliError(`--${wrong} cannot be combined with --plan, because the plan is already made`)
   await requireManager(client)
   const sendImages = await buildPlannedImages(context, client, flags, stack, kept.desired.services)

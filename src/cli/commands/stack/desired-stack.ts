@@ -124,6 +124,10 @@ export function withNeededPayloads(stack: string, desired: DesiredStack): Desire
   }
 }
 
+export function specsOf({ services }: DesiredStack): readonly ServiceSpec[] {
+  return services.map(({ Spec }) => Spec)
+}
+
 export function withSpecs(desired: DesiredStack, change: (spec: ServiceSpec) => ServiceSpec): DesiredStack {
   return { ...desired, services: desired.services.map((service) => ({ ...service, Spec: change(service.Spec) })) }
 }

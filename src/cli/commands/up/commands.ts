@@ -6,6 +6,7 @@ import { readCopy } from '../../docker/stack-copy.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { listType, quietFlag, switchType } from '../../line/flags.ts'
 import { pruneFlag, registryAuthFlag, resolveImageFlag, rollbackFlag } from '../stack/commands.ts'
+import { copyFlags } from '../stack/copy/copy-flags.ts'
 import { detachFlag, messageFlag, timeoutFlag } from '../stack/release/release-flags.ts'
 import { removeProject, removeProjectCopy } from '../stack/remove.ts'
 import { projectName } from './find-project.ts'
@@ -22,9 +23,11 @@ export const upCommand: Command = {
   swarmctl up
   swarmctl up --build web    # one service and its dependencies
   swarmctl up --send ./config    # after an edit in a folder that counts as data
+  swarmctl up -p staging --data-from shop    # a copy, on the data of shop
   swarmctl up -f compose.yaml -f production.yaml -p shop --profile mail`,
   flags: [
     ...projectFlags,
+    ...copyFlags,
     detachFlag,
     { name: 'dry-run', type: switchType, help: 'Show the plan, and build and change nothing' },
     ...dataFlags,

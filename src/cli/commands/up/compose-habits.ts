@@ -24,6 +24,8 @@ import { allowsAnyWriters } from '../../../api/volumes/labels.ts'
 import { firstVolumeName, isAnonymousName } from '../../../api/volumes/project-names.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { PROGRAM } from '../../line/program.ts'
+import type { CopySite } from '../stack/copy/copy-site.ts'
+import { sourceImageVolumes } from '../stack/copy/source-images.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 import { hasChanges } from '../stack/plan-text.ts'
 import type { ComposeContainer } from './installation.ts'
@@ -36,6 +38,7 @@ export interface Known {
   readonly containers: readonly ComposeContainer[]
   /** the volumes of --leave-volume */
   readonly leaving: readonly string[]
+  readonly copy?: CopySite | undefined
 }
 
 const FIRST_START: Labels = { [SERVICE.firstStart.label]: DEFAULT_FIRST_START }
@@ -152,6 +155,7 @@ function guessedPaths(spec: ServiceSpec, plan: StackPlan, known: Known): readonl
   if (deployed.length > 0) return deployed
   const { mounts = [] } = known.containers.find(({ service }) => service === spec.Name) ?? {}
   return [
+    ...(known.copy?.isFilling ? sourceImageVolumes(known.copy, spec) : []),
     ...ownVolumes(spec, known).map(({ Labels }) => Labels[IMAGE_VOLUME_LABEL] ?? ''),
     ...mounts.flatMap(({ Name = '', Destination }) => (isAnonymousName(Name) ? Destination : [])),
   ]

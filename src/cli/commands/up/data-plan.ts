@@ -66,21 +66,23 @@ interface Draft {
 
 /** Changes nothing. @throws {CliError} if the user has to choose between data */
 export async function planData(site: DataSite): Promise<DataPlan> {
-  const { context, flags, change, installation } = site
+  const { context, flags, change, installation, copied } = site
   const { paths, wanted, current, volumes } = change
   const client = await context.client()
   const fresh = wanted.filter(({ Name }) => !current.some((spec) => spec.Name === Name))
-  const origins = volumeOrigins(change, installation, flags.on('take-volumes'))
+  const origins = volumeOrigins(change, installation, flags.on('take-volumes')).filter(({ name }) => !copied?.has(name))
   const originals = takeOver.originalsOf(origins)
   const contents = await boundContents(site, [
     ...fresh.flatMap(bindPaths),
     ...originals.flatMap((one) => takeOver.directoryOf(one) ?? []),
   ])
   const sizeOf = await takeOver.sizesOf(context, installation, originals, contents)
-  const left = await findLeftData({
-    ...{ client, change, containers: installation.containers, mayLeave: flags.list('leave-volume') },
-    contentsOf: site.mayLook ? (asked) => contentsOf(site, asked) : undefined,
-  })
+  const left = copied
+    ? []
+    : await findLeftData({
+        ...{ client, change, containers: installation.containers, mayLeave: flags.list('leave-volume') },
+        contentsOf: site.mayLook ? (asked) => contentsOf(site, asked) : undefined,
+      })
   if (flags.on('require-compose-data')) requireComposeData(left, change)
   const carry = await planCarry(site)
   const draft = await planFolders(site, left)
@@ -89,7 +91,8 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   const staying = site.mayLook ? await planStaying(site) : undefined
   const onNodes = installation.containers.filter(({ node }) => node !== '').toReversed()
   const formerNodes = Object.fromEntries(onNodes.map(({ service, node }) => [service, node]))
-  const fills = await planFills(client, wanted, draft.sources, formerNodes)
+  const placeFills = () => planFills(client, wanted, draft.sources, { ...formerNodes, ...copied?.nodes })
+  const fills = await placeFills()
   const filledBinds = (spec: ServiceSpec): readonly PathContentsJson[] =>
     contents.filter(
       ({ Path, SizeBytes }) =>
@@ -99,10 +102,10 @@ export async function planData(site: DataSite): Promise<DataPlan> {
   return {
     text:
       (showsMounts
-        ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents, nodes: site.nodes })
+        ? mountsText(change.stack, paths, { fills, states: draft.states, volumes, contents, nodes: site.nodes, copied })
         : '') +
       carry.text +
-      frozenText(change) +
+      (copied ? '' : frozenText(change)) +
       stayingText(paths) +
       takeOver.originsText(origins, sizeOf),
     warnings: [
@@ -122,11 +125,12 @@ export async function planData(site: DataSite): Promise<DataPlan> {
     ],
     isRefilled: (spec) => writtenVolumes(spec).some((name) => draft.coming.has(name)),
     apply: async () => {
-      createInnerFolders(paths)
+      createInnerFolders(paths.filter(({ volume }) => !copied?.has(scopedName(change.stack, volume?.name ?? ''))))
       await carry.apply()
       await staying?.apply()
       for (const step of draft.steps) await step()
-      await fillVolumes(context, fills, site.mayLook)
+      // The fill of a copy has tied its services to nodes since the plan.
+      await fillVolumes(context, copied ? await placeFills() : fills, site.mayLook)
       // A folder of the same name on another node may be an old copy.
       for (const spec of fresh.filter(({ Mode }) => Mode?.Replicated)) {
         for (const { Path, Node } of filledBinds(spec).filter(({ Node }) => Node === formerNodes[spec.Name ?? ''])) {
@@ -215,6 +219,7 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   const namesakes = change.volumes.filter(({ Name }) => Name === volume)
   const record = namesakes.find(({ Source, Labels }) => Source ?? FILLED_FROM_LABEL in Labels) ?? namesakes[0]
   const sends = flags.list('send').some((given) => isNamedBy(given, mounted))
+  if (site.copied?.has(volume) && !(sends && record)) return
   const live =
     site.mayLook && hasContents(mounted)
       ? await liveFolder(await context.client(), change.stack, path, change.volumes)
@@ -246,7 +251,7 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
   draft.coming.set(volume, '')
   const [writer] = site.mayLook ? await composeWriters(await context.client(), project, path) : []
   if (writer) (flags.on('dry-run') ? draft.warnings : draft.refusals).push(composeWriterText(mounted, writer))
-  for (const { volume, isRenamed, text } of earlierFills(project, name, state, change.volumes)) {
+  for (const { volume, isRenamed, text } of site.copied ? [] : earlierFills(project, name, state, change.volumes)) {
     if (flags.list('leave-volume').includes(volume)) continue
     if (isRenamed) draft.refusals.push(text)
     else if (!draft.left.some(({ Name }) => Name === volume)) draft.warnings.push(text)

@@ -30,7 +30,7 @@ export async function planGuard(context: Context, planned: PlannedProject): Prom
   const client = await context.client()
   const query = new URLSearchParams(composeNetworks.all.map((name): [string, string] => ['network', name]))
   const nodes =
-    isAdmin || movedIn.Guards?.length
+    (isAdmin && !planned.copy) || movedIn.Guards?.length
       ? ((await unlessTooOld(client.json<readonly NodeGuardJson[]>('GET', `${guardPath(project.name)}?${query}`))) ??
         [])
       : []

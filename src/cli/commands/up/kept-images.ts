@@ -13,10 +13,12 @@ import { STACK_IMAGE_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { displayImage, parseReference, withDefaultTag, withDigest } from '../../../api/validation/image-reference.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
-import { parseTime } from '../../../lib/time/clock.ts'
 import { type ApiClient, ignoreDaemonError } from '../../docker/client.ts'
 import { CLUSTER_VIEW } from '../../docker/cluster-view.ts'
 import { PROGRAM } from '../../line/program.ts'
+import type { CopySite } from '../stack/copy/copy-site.ts'
+import { sourceImage } from '../stack/copy/source-images.ts'
+import { lastImage } from '../stack/last-image.ts'
 import { isLive, type StackReleases } from '../stack/release/stack-releases.ts'
 import type { DataPlan } from './data-plan.ts'
 import type { Installation } from './installation.ts'
@@ -77,6 +79,14 @@ export async function imageFate(site: ImageSite, spec: ServiceSpec, isPulled: bo
   // Without a digest, the image exists only on its engine, and stays unless the registry has another one.
   if (!had.includes('@') && !newer) return {}
   return { kept: had, line: `${head} stays at ${shortId(had)}, which has written its data.${offerOf(wanted)}` }
+}
+
+/** For a new service of a copy; undefined unless the plan has given it the image of the source. */
+export function inheritedFate(copy: CopySite, spec: ServiceSpec): ImageFate | undefined {
+  const kept = imageOf(spec)
+  if (kept !== sourceImage(copy, spec)) return undefined
+  const tag = printable(withDefaultTag(spec.Labels?.[STACK_IMAGE_LABEL] ?? ''))
+  return { kept, line: `Image of ${spec.Name}: ${tag} is ${shortId(kept)}, as in ${copy.source}` }
 }
 
 /**
@@ -164,9 +174,7 @@ function shortId(image: string): string {
 /** The image with its digest, or its id on a node if it has none. */
 async function formerImage(site: ImageSite, spec: ServiceSpec, tag: string): Promise<string | undefined> {
   const { installation, volumes, data, nodes } = site
-  const ran = volumes
-    .toSorted((a, b) => (parseTime(b.UsedAt) || 0) - (parseTime(a.UsedAt) || 0))
-    .flatMap(({ Images }) => Images?.[spec.Name ?? ''] || [])[0]
+  const ran = lastImage(volumes, spec.Name ?? '')
   if (ran && !data.isRefilled(spec)) {
     if (isImageId(ran)) return ran
     if (ran.includes('@')) return displayImage(ran) === tag ? ran : undefined

@@ -23,9 +23,11 @@ import { mountKind, type PathFacts, type Verdict } from './mount-kind.ts'
 import { ownVolume, volumeOf, withPlaces } from './path-places.ts'
 import {
   type Deployed,
+  hasSourceData,
   isInside,
   isOfProject,
   type MountedPath,
+  type Partner,
   type PathUse,
   type Project,
   pathOf,
@@ -65,13 +67,9 @@ export function mountedPaths(
     if (kind) return { kind: kind === 'folder' ? 'data' : kind, reason }
     if (!isLocal) return { kind: 'node', reason: 'an absolute path' }
     const writableAt = writableTargets(source)
-    const verdict = mountKind({
-      path: slashed(path),
-      found,
-      writableAt,
-      isBuildContext: contexts.has(path),
-      overlapsData,
-    })
+    const verdict =
+      inheritedVerdict(source, deployed) ??
+      mountKind({ path: slashed(path), found, writableAt, isBuildContext: contexts.has(path), overlapsData })
     if (verdict.kind !== 'files') return verdict
     if (stays(source)) return { kind: 'data', reason: 'it was data under Compose' }
     return deployed.hasVolume(ownVolume(source)) ? { kind: 'data', reason: 'its volume exists' } : verdict
@@ -84,11 +82,20 @@ export function mountedPaths(
   const placed = withPlaces(judged, { model, project, deployed, chosen, named })
   for (const [at, one] of placed.entries()) {
     const source = sources[at]!
-    if (one.kind !== 'node' && !one.folder && !one.ofCompose)
+    if (one.kind !== 'node' && !one.folder && !one.ofCompose && !hasSourceData(one))
       checkSource(source, chosen.get(source.path), project, deployed)
     if (!one.isChosen) refuseChange(source, one, model, project, deployed)
   }
   return placed
+}
+
+/** A path of a copy counts as it does in the source, unless the copy has it as files already. */
+function inheritedVerdict({ partner, uses }: Source, { copy, kindAt }: Deployed): Verdict | undefined {
+  if (!partner || !copy) return undefined
+  const isFiles = uses.some(({ service, mount }) => kindAt(service, mount.target ?? '') === 'files')
+  return isFiles && partner.kind === 'data'
+    ? { kind: 'files', reason: 'as before' }
+    : { kind: partner.kind, reason: `as in ${copy.source}` }
 }
 
 function namedVolumes(model: ComposeModel, project: Project): ReadonlyMap<string, string> {
@@ -103,7 +110,7 @@ function sourcesOf(
   model: ComposeModel,
   project: Project,
   chosen: ReadonlyMap<string, ChosenKind>,
-  { folders }: Deployed,
+  { folders, copy }: Deployed,
 ): readonly Source[] {
   const binds = [...model.services].flatMap(([service, { volumes = [] }]) =>
     volumes.filter(({ type }) => type === 'bind').map((mount): PathUse => ({ service, mount })),
@@ -117,9 +124,26 @@ function sourcesOf(
     const isRead = chosen.has(path) ? chosen.get(path) !== 'node' : isLocal
     // A carry or a move renames the target of a link.
     const isRenamed = folders.some(({ Name }) => Name === name) && !mayExist(path)
-    return { path, name, isLocal, uses, found: isRead && !isRenamed ? examine(path, uses[0]!) : 'nothing' }
+    const partners = uses.flatMap(
+      ({ service, mount }) => (isRead && copy?.partnerAt(service, mount.target ?? '')) || [],
+    )
+    const partner = partners.find(({ kind }) => kind === 'data') ?? partners[0]
+    const source = { path, name, isLocal, uses, ...(partner && { partner }) }
+    if (partner?.kind === 'data') return { ...source, found: examineBeside(partner, path, uses[0]!) }
+    return { ...source, found: isRead && !isRenamed ? examine(path, uses[0]!) : 'nothing' }
   })
   return sources.sort((a, b) => compareText(a.name, b.name))
+}
+
+/** The data comes from the source, so the path need not be readable here, nor of the same type. */
+function examineBeside(partner: Partner, path: string, use: PathUse): PathFacts['found'] {
+  try {
+    const found = examine(path, use)
+    if (!partner.isFile || found === 'file') return found
+  } catch (error) {
+    if (!(error instanceof ComposeError)) throw error
+  }
+  return partner.isFile ? 'empty file' : 'nothing'
 }
 
 function examine(path: string, { mount }: PathUse): PathFacts['found'] {
@@ -161,7 +185,7 @@ function writableTargets({ uses }: Source): readonly string[] {
 const CONFIGURATION_FILE = /[^./]\.(?:conf|cnf|cfg|ini|toml|ya?ml|json|xml|env|sh|sql|py|pem|crt|key)$|[A-Z][a-z]+file$/
 
 function checkSource(
-  { path, name, found, uses }: Source,
+  { path, name, found, uses, partner }: Source,
   chosen: ChosenKind | undefined,
   { root }: Project,
   deployed: Deployed,
@@ -171,6 +195,7 @@ function checkSource(
     const isNeeded = ({ service, mount: { bind, target = '' } }: PathUse): boolean =>
       bind?.create_host_path === false ||
       CONFIGURATION_FILE.test(target) ||
+      partner?.kind === 'files' ||
       deployed.kindAt(service, target) === 'files'
     if (chosen === undefined ? uses.some(isNeeded) : chosen === 'files')
       throw new ComposeError(at, `${name} does not exist: create it, or remove its mount`)

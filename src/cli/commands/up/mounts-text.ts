@@ -10,6 +10,7 @@ import { scopedName } from '../../compose/names.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
 import { isOldNode } from './byte-name-nodes.ts'
+import type { CopiedData } from './copied-data.ts'
 import type { DataChange } from './data-switches.ts'
 import type { FolderState } from './folder-state.ts'
 import { hostnames } from './one-node.ts'
@@ -26,6 +27,7 @@ export interface MountedData {
   readonly volumes: readonly VolumeJson[]
   readonly contents: readonly PathContentsJson[]
   readonly nodes: readonly NodeJson[]
+  readonly copied?: CopiedData | undefined
 }
 
 const NAMED_NODES = 3
@@ -71,7 +73,8 @@ export function stayingText(paths: readonly MountedPath[]): string {
   return `These paths stay in their folders, so their services stay on that node: ${names.join(', ')}\nTo turn one into a volume, which drains move and which can have copies, set x-swarmctl.mounts.PATH to data.\n\n`
 }
 
-function effect(stack: string, path: MountedPath, { fills, states, volumes, contents, nodes }: MountedData): string {
+function effect(stack: string, path: MountedPath, data: MountedData): string {
+  const { fills, states, volumes, contents, nodes, copied } = data
   const { kind, found, uses, volume } = path
   if (kind === 'node')
     return `the path on the node of each task${placesText(contents.filter(({ Path }) => Path === path.path))}`
@@ -94,7 +97,7 @@ function effect(stack: string, path: MountedPath, { fills, states, volumes, cont
     return `copied to each task${isWritable ? '; changes there are lost with the task' : ''}`
   }
   const name = scopedName(stack, volume.name)
-  const startsEmpty = volume.isNew && !hasContents(path)
+  const startsEmpty = copied?.has(name) ? volume.isNew && !copied.isPaired(name) : volume.isNew && !hasContents(path)
   if (volume.folder !== path.path)
     return `${printable(subpathOf(path))} in volume ${name}${startsEmpty ? '; starts empty' : ''}`
   if (startsEmpty) return `volume ${name} is new, and starts empty`

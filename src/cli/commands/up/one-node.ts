@@ -10,6 +10,7 @@ import { PROJECT_NODE_ID_LABEL, PROJECT_NODE_LABEL } from '../../../api/stacks/p
 import { quote } from '../../../lib/go-text/fmt.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { CliError } from '../../line/cli-error.ts'
+import type { CopySite } from '../stack/copy/copy-site.ts'
 import { type DesiredStack, withSpecs } from '../stack/desired-stack.ts'
 
 export interface NodeFacts {
@@ -37,10 +38,7 @@ export function hostnames(nodes: readonly NodeJson[]): readonly string[] {
  */
 export function projectNode(given: string | undefined, { stack, current, nodes, level }: NodeFacts): NodeChoice {
   if (given === '') return { pin: undefined, warnings: [] }
-  // The job of a `pre_start` step may be left from before the project's last move.
-  const pins = current
-    .filter(({ Name = '' }) => !isStandInName(Name))
-    .flatMap(({ Labels, TaskTemplate }) => projectPin(Labels, TaskTemplate) ?? [])
+  const pins = pinsOf(current)
   const named = given === undefined ? undefined : nodeCalled(given, nodes)
   // A repeated command must not move the project, even if its name has gone to another node. Nor does a new name change any spec.
   const isKept = (pin: NodePin): boolean =>
@@ -61,6 +59,30 @@ export function projectNode(given: string | undefined, { stack, current, nodes, 
       `--node: for this project, ${quote(pin.name)} still means another node: finish the upgrade of the managers, or give ${named.ID} a new host name`,
     )
   return { pin, warnings: keptWarnings(pin, given, nodes) }
+}
+
+/** The programs of a new copy count on one node as those of its source do. But a drill must work when that node is lost. */
+export function nodeOfSource(
+  copy: CopySite | undefined,
+  current: readonly ServiceSpec[],
+  nodes: readonly NodeJson[],
+): { readonly node?: string; readonly warnings: readonly string[] } {
+  const [pin] = copy && current.length === 0 ? pinsOf(copy.specs) : []
+  if (!copy || !pin) return { warnings: [] }
+  const node = pinnedNodes(pin, nodes).find(
+    ({ Status, Spec }) => Status?.State === 'ready' && Spec?.Availability === 'active',
+  )
+  const head = `${copy.source} is kept on ${printable(node ? hostnameOf(node) : pin.name)}`
+  return node
+    ? { node: node.ID, warnings: [`${head}, and so is its copy. To choose another node, add --node`] }
+    : { warnings: [`${head}, which takes no tasks, so its copy may spread. To keep it on one node, add --node`] }
+}
+
+/** The job of a `pre_start` step may be left from before the project's last move. */
+function pinsOf(specs: readonly ServiceSpec[]): readonly NodePin[] {
+  return specs
+    .filter(({ Name = '' }) => !isStandInName(Name))
+    .flatMap(({ Labels, TaskTemplate }) => projectPin(Labels, TaskTemplate) ?? [])
 }
 
 /** Those that are down come last: a machine that has joined again leaves such a namesake behind. */

@@ -49,7 +49,7 @@ export function withPlaces(
       : paths.findLast(
           (outer) => mayFollow && outer.isChosen && outer.kind === 'data' && isInside(outer.path, one.path),
         )
-    const chosenPlace = leader && (chosen.get(leader.path) === 'folder' ? 'folder' : 'volume')
+    const chosenPlace = leader && (chosen.get(leader.path) === 'folder' && !deployed.copy ? 'folder' : 'volume')
     return {
       ...one,
       dataIn,

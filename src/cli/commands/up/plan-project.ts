@@ -19,6 +19,8 @@ import { registryAuth } from '../../docker/registry-auth.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { anyOf, Flags } from '../../line/flags.ts'
 import { resolveImage } from '../service/image-digest.ts'
+import { copyChoice } from '../stack/copy/copy-flags.ts'
+import { type CopySite, readCopySite } from '../stack/copy/copy-site.ts'
 import { type Prepared, prepareStack, requireManager } from '../stack/deploy.ts'
 import { type DesiredStack, withImage, withSpecs } from '../stack/desired-stack.ts'
 import { type ProjectMount, withProjectFiles } from '../stack/project-files.ts'
@@ -27,6 +29,7 @@ import { withDeployedHabits } from './compose-habits.ts'
 import { readComposeMounts } from './compose-mounts.ts'
 import type { ComposeNetworks } from './compose-networks.ts'
 import { type ContainerNames, containerNamesIn, withContainerNames } from './container-names.ts'
+import { withPartners } from './copy-partners.ts'
 import { clusterVolumes, deployedProject, leaving } from './deployed-project.ts'
 import { type FoundProject, findProject } from './find-project.ts'
 import { keepingHandMade } from './hand-made-objects.ts'
@@ -34,7 +37,7 @@ import { type Installation, readInstallation, runningText, secondRunText, UNREAD
 import { type LoadedProject, loadWithFolders } from './load-project.ts'
 import { neighbourWarnings } from './lost-neighbours.ts'
 import { type Exposed, exposedBy, withDeployedLabels } from './moved-labels.ts'
-import { onNode, projectNode } from './one-node.ts'
+import { nodeOfSource, onNode, projectNode } from './one-node.ts'
 import { withOptionalServices } from './optional-services.ts'
 import { checkOtherNames } from './other-names.ts'
 import { type BuildMode, behindBuilds, planBuilds, waitingBuilds, withDeployedImages } from './project-builds.ts'
@@ -76,6 +79,8 @@ export interface PlannedProject {
   readonly isAdmin: boolean
   readonly installation: Installation
   readonly movedIn: MovedIn
+  /** undefined if the stack is no copy, and does not become one */
+  readonly copy: CopySite | undefined
   readonly prepared: Prepared
   readonly pulled: PulledImages
   readonly exposed: Exposed
@@ -86,7 +91,8 @@ export interface PlannedProject {
 }
 
 /** A project's files, and the state of the cluster that a plan starts from. */
-export interface ProjectState extends Pick<PlannedProject, 'project' | 'info' | 'current' | 'nodes' | 'movedIn'> {
+export interface ProjectState
+  extends Pick<PlannedProject, 'project' | 'info' | 'current' | 'nodes' | 'movedIn' | 'copy'> {
   readonly known: readonly VolumeJson[]
   /** undefined for an admin */
   readonly role: string | undefined
@@ -99,22 +105,24 @@ export async function readProject(
   services?: readonly string[],
   asksNodes = true,
 ): Promise<ProjectState> {
+  const choice = copyChoice(context, given, services)
   const project = await findProject(context, given, services)
   const client = await context.client()
   const info = await requireManager(client)
   const current = (await stackServices(client, project.name)).map(({ Spec }) => Spec)
-  const [known, nodes, role, movedIn] = await Promise.all([
+  const [known, nodes, role, movedIn, copy] = await Promise.all([
     clusterVolumes(client),
     client.json<readonly NodeJson[]>('GET', '/nodes'),
     restrictedRole(client),
     readMovedIn(client, project.name),
+    readCopySite(client, project.name, choice),
   ])
   const deployed = leaving(deployedProject(project.name, current, known, movedIn), current, given.list('leave-volume'))
-  const loaded = await loadWithFolders(project, deployed, async () => {
-    const mounts = asksNodes && role === undefined ? await readComposeMounts(client, project.name, nodes) : []
+  const loaded = await loadWithFolders(project, copy ? withPartners(deployed, copy) : deployed, async () => {
+    const mounts = asksNodes && !copy && role === undefined ? await readComposeMounts(client, project.name, nodes) : []
     return mounts.filter(({ Path }) => !given.list('leave-volume').includes(Path))
   })
-  return { project, info, current, known, nodes, role, movedIn, loaded }
+  return { project, info, current, known, nodes, role, movedIn, copy, loaded }
 }
 
 /**
@@ -128,7 +136,7 @@ export async function planProject(
   state?: ProjectState,
 ): Promise<PlannedProject | undefined> {
   const isDryRun = given.on('dry-run')
-  const { project, info, current, known, nodes, role, movedIn, loaded } =
+  const { project, info, current, known, nodes, role, movedIn, copy, loaded } =
     state ?? (await readProject(context, given, choice.services, !choice.isForEdits))
   const { name: stack, settings } = project
   const client = await context.client()
@@ -137,16 +145,16 @@ export async function planProject(
   const isDeployed = (key: string): boolean => current.some(({ Name }) => Name === scopedName(stack, key))
   const selected = selectedKeys(stack, loaded.model, choice).filter((key) => !choice.isOnlyMissing || !isDeployed(key))
   if (selected.length === 0) return undefined
-  // Only an admin may list containers, and a refusal would be audited on every `up`.
+  // Only an admin may list containers, and a refusal would be audited on every `up`. A copy takes nothing from Compose.
   const installation =
-    choice.isForEdits || role !== undefined
+    choice.isForEdits || role !== undefined || copy
       ? UNREAD_INSTALLATION
       : await readInstallation(context, stack, !selected.every(isDeployed) || given.on('take-volumes'))
   const isNew = !movedIn.Guards?.length && !known.some(({ Labels }) => Labels[STACK_LABEL] === stack)
   // What a trial under this name has opened must not open the ports that Compose has kept on one server.
   const placesBefore = installation.containers.length > 0 && !movedIn.Guards?.length ? [] : movedIn.PublishOn
   const namesakes =
-    current.length === 0 && role === undefined
+    current.length === 0 && role === undefined && !copy
       ? await checkOtherNames(context, given, project, installation, isNew)
       : []
   // These come before the refusals, so that the user reads them while Compose still serves.
@@ -165,8 +173,9 @@ export async function planProject(
     ) ?? runningText(stack, onNodes)
   if (clash && !isDryRun) throw new CliError(`${clash}. Nothing was changed.`)
   if (clash) context.stderr.write(`${clash}\n`)
-  const level = given.maybe('node') ? await featureLevel(client) : 0
-  const node = projectNode(given.maybe('node'), { stack, current, nodes, level })
+  const wish = given.changed('node') ? { node: given.text('node'), warnings: [] } : nodeOfSource(copy, current, nodes)
+  const level = wish.node ? await featureLevel(client) : 0
+  const node = projectNode(wish.node, { stack, current, nodes, level })
   const pulled = new PulledImages(context, info.Swarm?.Cluster?.ID ?? '', stack)
   const remembered = pulled.read()
   const behind = waitingBuilds(stack, loaded.model, remembered, current)
@@ -199,10 +208,12 @@ export async function planProject(
     files: model,
     isProject: true,
     info,
+    readSite: async () => copy,
     warnings: [
       ...loaded.warnings,
       ...builds.warnings,
       ...namesakes,
+      ...wish.warnings,
       ...node.warnings,
       ...orphanWarnings(
         isQuiet
@@ -260,7 +271,7 @@ export async function planProject(
     .map(([name, build]) => [name, { ...behind[name], ...build, ...(choice.builds === 'asked' && { flags: {} }) }])
   if (waiting.length > 0) pulled.write({ ...remembered, ...Object.fromEntries(waiting) })
   const volumes = await withUnsurveyed(client, stack, known, installation, prepared.desired)
-  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, movedIn, exposed }
+  const facts = { current, volumes, nodes, info, isAdmin: role === undefined, installation, movedIn, copy, exposed }
   const { composeNetworks } = loaded
   return { ...facts, project, flags, paths, prepared, pulled, containerNames, composeNetworks, skipped: builds.skipped }
 }

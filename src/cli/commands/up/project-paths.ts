@@ -23,6 +23,15 @@ export interface Deployed {
   readonly folders: readonly ComposeFolder[]
   /** Empty unless the cluster can keep a path in Compose's folder, and somebody has asked the nodes. */
   readonly composeMounts: readonly ComposeMount[]
+  /** Only for a copy of another stack. */
+  readonly copy?: { readonly source: string; partnerAt(service: string, target: string): Partner | undefined }
+}
+
+/** What the source of a copy has at the place of a mount. */
+export interface Partner {
+  readonly kind: 'files' | 'data'
+  /** for data */
+  readonly isFile: boolean
 }
 
 export interface PathUse {
@@ -70,6 +79,7 @@ export interface Source {
   readonly isLocal: boolean
   readonly found: PathFacts['found']
   readonly uses: readonly PathUse[]
+  readonly partner?: Partner | undefined
 }
 
 export function shownPath(path: string, { root, home }: Project, isOfHome: boolean): string {
@@ -85,6 +95,9 @@ export function pathOf(name: string, { root, home }: Project): string {
 
 export const isFile = ({ found }: Pick<Source, 'found'>): boolean => found === 'file' || found === 'empty file'
 export const hasContents = ({ found }: Pick<Source, 'found'>): boolean => found === 'file' || found === 'folder'
+
+/** Whether it is data of a copy that the source has too, and so does not come from this machine. */
+export const hasSourceData = ({ kind, partner }: MountedPath): boolean => kind === 'data' && partner?.kind === 'data'
 
 /** @param given the value of a flag */
 export function isNamedBy(given: string, { name, path }: MountedPath): boolean {

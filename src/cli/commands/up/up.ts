@@ -5,6 +5,7 @@ import type { RouteJson } from '../../../api/http/route-json.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/stacks/project-files.ts'
+import type { DataPair } from '../../../api/stacks/stack-copy.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { readMovedIn } from '../../docker/moved-in.ts'
@@ -12,6 +13,7 @@ import { CliError, ignoreCliError } from '../../line/cli-error.ts'
 import type { Flags } from '../../line/flags.ts'
 import { alignColumns, LISTING } from '../../output/table.ts'
 import { type LastWarnings, withLastWarnings } from '../last-warnings.ts'
+import { planCopy } from '../stack/copy/plan-copy.ts'
 import { deployPrepared, PRUNE_WITH_NAMES, type Prepared, replanned, reviewPlan } from '../stack/deploy.ts'
 import { type DesiredStack, withImage, withNeededPayloads, withSpecs } from '../stack/desired-stack.ts'
 import { planText } from '../stack/plan-text.ts'
@@ -23,6 +25,7 @@ import { requireNodesForPacks } from './byte-name-nodes.ts'
 import { carriedSources, refuseCarry } from './carry-data.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
 import { goneNamesText, renamingsText, sameNameWarnings } from './container-names.ts'
+import { copiedData } from './copied-data.ts'
 import { type DataPlan, planData } from './data-plan.ts'
 import type { DataSite } from './data-site.ts'
 import { refuseDataSwitch } from './data-switches.ts'
@@ -30,7 +33,7 @@ import { deadAddressWarnings } from './dead-addresses.ts'
 import { allSpecs, clusterVolumes } from './deployed-project.ts'
 import { endedWarnings } from './ended-services.ts'
 import { planGuard } from './guard-plan.ts'
-import { historyOf, type ImageFate, imageFate, withSiblingImages } from './kept-images.ts'
+import { historyOf, type ImageFate, imageFate, inheritedFate, withSiblingImages } from './kept-images.ts'
 import { lateWriteWarnings } from './late-writes.ts'
 import { leftDataText, noteLeftData, plannedLeftDataText } from './left-data.ts'
 import { siblingWarnings } from './lost-neighbours.ts'
@@ -118,7 +121,8 @@ async function deploy(
   const client = await context.client()
   const complete = withMovedLabels(withPlannedHabits(first.desired, first.plan, knownOf(planned)), first.plan, planned)
   const wanted = complete.services.map(({ Spec }) => Spec)
-  const site = dataSite(context, planned, wanted)
+  const copy = planned.copy && (await planCopy(context, planned.copy, wanted))
+  const site = dataSite(context, planned, wanted, copy?.pairs)
   const { change } = site
   refuseDataSwitch(
     { ...change, current: withUnlistedVolumes(change.stack, current, first.plan) },
@@ -136,13 +140,15 @@ async function deploy(
   const prepared = await replanned(client, { ...first, warnings: images.warnings }, finished)
   const ports = await planPorts(client, planned, prepared.desired)
   context.stdout.write(
-    context.pasteable(data.text + ports.text + images.text + renamingsText(prepared.plan) + guard.text),
+    context.pasteable(
+      data.text + (copy?.text ?? '') + ports.text + images.text + renamingsText(prepared.plan) + guard.text,
+    ),
   )
   const home = [...wanted.flatMap(data.homesOf), ownNode(planned)].find(Boolean) ?? ''
   for (const text of [
     ...data.warnings,
     ...guard.warnings,
-    ...(planned.isAdmin ? await sharedFolderWarnings(change, () => allSpecs(client)) : []),
+    ...(planned.isAdmin && !copy ? await sharedFolderWarnings(change, () => allSpecs(client)) : []),
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
@@ -164,23 +170,39 @@ async function deploy(
     await prepared.sendImages()
     await guard.apply()
     await ports.apply()
+  }
+  const placeData = async (): Promise<void> => {
     await data.apply()
     for (const left of data.left)
       last.push(leftDataText(left, change, planned.isAdmin && (await noteLeftData(client, left))))
   }
-  await deployPrepared(context, flags, { ...prepared, sendImages }, { ...releaseFlags(flags), last })
+  await deployPrepared(
+    context,
+    flags,
+    { ...prepared, sendImages },
+    { ...releaseFlags(flags), last },
+    { copy, placeData },
+  )
   if (!finish) last.push(...(await lateWriteWarnings(context, prepared.desired, change)))
   return prepared
 }
 
-export function dataSite(context: Context, planned: PlannedProject, wanted: readonly ServiceSpec[]): DataSite {
+/** @param pairs of a copy, if this command may change them */
+export function dataSite(
+  context: Context,
+  planned: PlannedProject,
+  wanted: readonly ServiceSpec[],
+  pairs?: readonly DataPair[],
+): DataSite {
   const { project, flags, paths, current, volumes, nodes, installation, movedIn, isAdmin } = planned
   const change = { stack: project.name, paths, wanted, current, volumes }
-  return { context, flags, project, change, installation, movedIn, nodes, mayLook: isAdmin }
+  const copied = planned.copy && copiedData(planned.copy, paths, pairs)
+  return { context, flags, project, change, installation, movedIn, nodes, mayLook: isAdmin, copied }
 }
 
-function knownOf({ project, current, volumes, installation, flags }: PlannedProject): Known {
+function knownOf({ project, current, volumes, installation, flags, copy }: PlannedProject): Known {
   return {
+    copy,
     stack: project.name,
     current,
     volumes,
@@ -210,7 +232,8 @@ async function withKeptImages(
   const fates = new Map<string, ImageFate>()
   for (const spec of wanted.filter(isNew)) {
     const isPulled = resolve === 'always' || desired.alwaysResolved?.includes(spec.Name ?? '') === true
-    fates.set(spec.Name ?? '', await imageFate(site, spec, isPulled))
+    const inherited = planned.copy && !isPulled ? inheritedFate(planned.copy, spec) : undefined
+    fates.set(spec.Name ?? '', inherited ?? (await imageFate(site, spec, isPulled)))
   }
   const kept = new Map<string | undefined, string>()
   const lines: string[] = []

@@ -11,6 +11,7 @@ import { printable } from '../../../../lib/text/escape-units.ts'
 import type { Context } from '../../../command.ts'
 import type { ApiClient } from '../../../docker/client.ts'
 import { CliError } from '../../../line/cli-error.ts'
+import type { RunningFill } from '../copy/running-fill.ts'
 import { announceObject, CreatedObjects, isRefusal } from '../created-objects.ts'
 import { type DesiredStack, wantedStack } from '../desired-stack.ts'
 import { makePlan } from '../make-plan.ts'
@@ -33,6 +34,8 @@ export interface ReleaseChoice extends ServiceOptions, ReleaseFlags {
   readonly rollsBackOnFailure: boolean
   /** The plan was read from a file, so it must not be replaced by a new plan. */
   readonly isPlanFixed: boolean
+  /** whether the services must wait for another stack's data */
+  readonly takesData?: boolean
 }
 
 /**
@@ -47,7 +50,8 @@ export async function releasesFor(
     rollsBackOnFailure,
     stopSeconds,
     firstStartMs,
-  }: Pick<ReleaseChoice, 'message' | 'rollsBackOnFailure' | 'stopSeconds' | 'firstStartMs'>,
+    takesData,
+  }: Pick<ReleaseChoice, 'message' | 'rollsBackOnFailure' | 'stopSeconds' | 'firstStartMs' | 'takesData'>,
 ): Promise<StackReleases | undefined> {
   // A leader of 0.9.0 would ignore the time, and stop a migration after ten minutes.
   if (firstStartMs !== undefined && (plan.FeatureLevel ?? 0) < LEVELS.firstStartTimes)
@@ -69,6 +73,7 @@ export async function releasesFor(
     ...(message !== '' && services.length > 0 ? ['--message'] : []),
     ...(seconds !== undefined && stoppedByPlan(plan).length > 0 ? ['--timeout'] : []),
     ...(firstStartMs !== undefined && services.length > 0 ? ['--first-start'] : []),
+    ...(takesData && services.length > 0 ? ['--data-from'] : []),
     ...(hooked ? [`pre_start of ${hooked.Spec.Name}`] : []),
   ]
   if (needs.length === 0) return undefined
@@ -81,12 +86,16 @@ export async function deployRelease(
   releases: StackReleases,
   { desired, plan }: { readonly desired: DesiredStack; readonly plan: StackPlan },
   choice: ReleaseChoice,
+  fill?: RunningFill,
 ): Promise<void> {
   const client = await context.client()
   const watch = new ReleaseWatch(context, releases, choice)
   const deployment = new Deployment({ context, client, releases, watch, desired, choice }, plan)
-  const answer = await deployment.store()
+  // The running release waits for the fill too, and the timeout must not count that.
+  if (plan.Release?.Outcome === 'busy') await fill?.follow()
+  const answer = await (fill ? fill.explaining(() => deployment.store()) : deployment.store())
   deployment.announce(answer)
+  if (!choice.detach) await fill?.follow()
   const names = new Set(desired.services.map(({ Spec }) => Spec.Name))
   if (await awaitRelease(context, answer, (name) => names.has(name), { ...choice, releases, watch }))
     await deployment.reportCleanUp(answer)

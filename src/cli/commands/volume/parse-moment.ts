@@ -1,4 +1,4 @@
-// Reads the value of `backup restore --at`: an age, a time, or the id of a snapshot.
+// Reads the value of `--at`: an age, a time, or the id of a snapshot.
 
 import type { RestoreRequest } from '../../../api/backups/restore-json.ts'
 import { durationMs } from '../../../lib/go-text/units.ts'
