@@ -118,8 +118,10 @@ async function parsed(
   words: readonly string[],
 ): Promise<{ readonly command: Command; readonly operands: readonly string[] } | undefined> {
   const { operands } = parse(words, globalFlags, {}, { stopAtOperand: true })
-  const [first, second, ...rest] = operands
+  const [first, ...others] = operands
   const group = groups.find(({ name }) => name === first)
+  const ofGroup = await group?.loadFlags?.()
+  const [second, ...rest] = ofGroup ? parse(others, ofGroup, {}, { stopAtOperand: true }).operands : others
   // "swarmctl --help", and the name of a group in a sentence
   if (first === undefined || (group && second === undefined)) return undefined
   const top = topCommands.find(({ name }) => name === first)
