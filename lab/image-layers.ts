@@ -11,6 +11,7 @@ import {
   findRedis,
   findServer,
   librariesOf,
+  newPostgres,
   type Program,
 } from './image-sources.ts'
 import { projectRoot } from './layout.ts'
@@ -24,6 +25,7 @@ export type LayerName =
   | 'voting'
   | 'redis'
   | 'postgres'
+  | 'new-postgres'
   | 'haproxy'
   | 'caddy'
   | 'echo'
@@ -70,33 +72,42 @@ export const layers: Readonly<Record<LayerName, () => Promise<readonly Entry[]>>
   ],
   postgres: async () => {
     const { version, root } = findPostgres()
-    const home = `usr/lib/postgresql/${version}`
-    const share = `usr/share/postgresql/${version}`
-    const files = (folder: string, wanted: (file: string) => boolean = () => true): readonly Program[] =>
-      readdirSync(join(root, folder), { withFileTypes: true })
-        .filter((entry) => entry.isFile() && wanted(entry.name))
-        .map((entry) => ({ path: `${folder}/${entry.name}`, from: join(root, folder, entry.name) }))
-        .toSorted((a, b) => compareText(a.path, b.path))
-    const commands = ['postgres', 'initdb', 'pg_ctl', 'pg_isready', 'pg_amcheck', 'pg_dump', 'psql']
-    const modules = /^(plpgsql|amcheck|dict_snowball|libpqwalreceiver)\.so$/
-    const data = [
-      ...files(share),
-      ...files(`${share}/timezonesets`),
-      ...files(`${share}/tsearch_data`),
-      ...files(`${share}/extension`, (file) => /^(plpgsql|amcheck)/.test(file)),
-    ]
-    return [
-      ...users('postgres:x:70:70:postgres:/var/lib/postgresql:/bin/sh'),
-      ...(await programs([
-        ...files(`${home}/bin`, (file) => commands.includes(file)),
-        ...files(`${home}/lib`, (file) => modules.test(file)),
-      ])),
-      ...data.map(({ path, from }) => copy(path, from, 0o644)),
-      ...commands.map((name) => link(`usr/local/bin/${name}`, `/${home}/bin/${name}`)),
-      folder('usr/share/zoneinfo', 0o755), // postgres needs this folder; as it is empty, only the time zone UTC exists
-      copy('usr/local/bin/docker-entrypoint.sh', ownFile('postgres-entrypoint')),
-    ]
+    return postgresLayer(root, `usr/lib/postgresql/${version}`, `usr/share/postgresql/${version}`)
   },
+  'new-postgres': async () => {
+    if (!newPostgres) throw new Error('there is no second PostgreSQL: run "scripts/deps.sh --soak"')
+    // The programs know the folder in which they were installed, so the image has them at the same path.
+    const home = newPostgres.slice(1)
+    return [...(await postgresLayer('/', home, `${home}/share`)), folder(`${home}/share/zoneinfo`, 0o755)]
+  },
+}
+
+/** `home` and `share` are folders below `root`, and have the same paths in the image. */
+async function postgresLayer(root: string, home: string, share: string): Promise<readonly Entry[]> {
+  const files = (folder: string, wanted: (file: string) => boolean = () => true): readonly Program[] =>
+    readdirSync(join(root, folder), { withFileTypes: true })
+      .filter((entry) => entry.isFile() && wanted(entry.name))
+      .map((entry) => ({ path: `${folder}/${entry.name}`, from: join(root, folder, entry.name) }))
+      .toSorted((a, b) => compareText(a.path, b.path))
+  const commands = ['postgres', 'initdb', 'pg_ctl', 'pg_isready', 'pg_amcheck', 'pg_dump', 'psql']
+  const modules = /^(plpgsql|amcheck|dict_snowball|libpqwalreceiver)\.so$/
+  const data = [
+    ...files(share),
+    ...files(`${share}/timezonesets`),
+    ...files(`${share}/tsearch_data`),
+    ...files(`${share}/extension`, (file) => /^(plpgsql|amcheck)/.test(file)),
+  ]
+  return [
+    ...users('postgres:x:70:70:postgres:/var/lib/postgresql:/bin/sh'),
+    ...(await programs([
+      ...files(`${home}/bin`, (file) => commands.includes(file)),
+      ...files(`${home}/lib`, (file) => modules.test(file)),
+    ])),
+    ...data.map(({ path, from }) => copy(path, from, 0o644)),
+    ...commands.map((name) => link(`usr/local/bin/${name}`, `/${home}/bin/${name}`)),
+    folder('usr/share/zoneinfo', 0o755), // postgres needs this folder; as it is empty, only the time zone UTC exists
+    copy('usr/local/bin/docker-entrypoint.sh', ownFile('postgres-entrypoint')),
+  ]
 }
 
 async function busyboxLayer(): Promise<readonly Entry[]> {

@@ -3,7 +3,7 @@
  * postgres from Debian's packages. If redis or postgres is not installed, `make deps` unpacks its package into .build,
  * without installing it.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { projectRoot } from './layout.ts'
 import { findStaticBusybox } from './preflight.ts'
@@ -112,6 +112,11 @@ export function findPostgres(): { readonly root: string; readonly version: strin
   }
   throw new Error('there is no postgresql for the images of the voting app: run "make deps"')
 }
+
+/** The folder of a newer major version, from conda-forge; undefined until scripts/deps.sh has fetched it. */
+export const newPostgres: string | undefined = [join(projectRoot, '.build/tools/conda/postgresql')]
+  .filter(existsSync)
+  .map((folder) => realpathSync(folder))[0]
 
 /** The root of the unpacked RabbitMQ. Its files are below usr/lib/rabbitmq and usr/lib/erlang. */
 export function findRabbitmq(): string {

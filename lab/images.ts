@@ -22,6 +22,8 @@
  * The set `etcd`: `etcd:1` and `etcd:2`, both with Debian's etcd and etcdctl.
  *
  * The set `rabbitmq`: `rabbitmq:3` with Debian's RabbitMQ.
+ *
+ * The set `new-postgres`: `postgres:17-alpine` with conda-forge's PostgreSQL, for a major upgrade.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -44,7 +46,7 @@ import { storeOf } from './image-store.ts'
 import { projectRoot } from './layout.ts'
 import { must } from './run.ts'
 
-export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose' | 'etcd' | 'rabbitmq'
+export type ImageSet = 'base' | 'voting-app' | 'https' | 'compose' | 'etcd' | 'rabbitmq' | 'new-postgres'
 
 interface Image {
   readonly tags: readonly string[]
@@ -178,6 +180,7 @@ const SETS: Readonly<Record<ImageSet, readonly Image[]>> = {
   compose: [BUSYBOX, POSTGRES, NGINX],
   etcd: ETCD,
   rabbitmq: [RABBITMQ],
+  'new-postgres': [{ ...POSTGRES, tags: ['postgres:17-alpine'], layers: ['busybox', 'new-postgres'] }],
 }
 
 export const isImageSet = (word: string): word is ImageSet => word in SETS

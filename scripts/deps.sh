@@ -197,6 +197,7 @@ lab_programs() {
     from_conda oauth2-proxy 7.15.1 "the test of forward auth with a real server is skipped"
     from_conda restic 0.18.1 "backups are tested only with Debian's restic"
     from_conda seaweedfs 4.18 "the tests with an S3 server are skipped"
+    from_conda postgresql 17.10 "the major upgrade of PostgreSQL on a copy is skipped"
     have age || need_unpacked age age
     from_conda go-sops 3.13.1 "the test of secrets with SOPS is skipped"
     [ -x $bind/usr/sbin/named ] || unpack_bind=1

@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import type { LabHost } from '../../lab/lab-host.ts'
 import { quickOrFull, quickTest, soakTest } from '../support/soak.ts'
+import { ComposeInstallation } from './support/compose-installation.ts'
 import { freshCluster } from './support/fresh-cluster.ts'
 import { shell, VolumeLab, volumeDirectory } from './support/volume-lab.ts'
 
@@ -325,4 +326,26 @@ quickTest('a repository brings back what a service has destroyed', async (t) => 
     'volume rm --force',
     ...(await lab.swarmctl('volume ls -q --filter name=notes')).trim().split('\n'),
   )
+})
+
+t.test('up --data-from starts a copy on the data that a project has on another node', async (t) => {
+  const user = new ComposeInstallation(t, 'origin', n1, n1)
+  t.teardown(() => user.attempt('swarmctl down; swarmctl volume rm -f origin_dir-data'))
+  user.write({
+    'data/row': 'in the checkout\n',
+    'compose.yaml': `services:
+  db: {image: busybox, pull_policy: never, init: true, command: sleep 9999, volumes: [./data:/data],
+    deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==$NODE]}}}`,
+  })
+  const exec = (project: string, script: string): Promise<string> =>
+    user.type(`swarmctl exec ${project}_db -- sh -c '${script}' </dev/null`)
+  await user.type('NODE=n1 swarmctl up')
+  await exec('origin', 'echo live >/data/row')
+  t.match(
+    await user.type('NODE=n3 swarmctl up -p twin --data-from origin'),
+    /origin_dir-data on n1 +twin_dir-data on n3/,
+  )
+  t.equal(await exec('twin', 'cat /data/row; echo test >/data/row'), 'live')
+  t.equal(await exec('origin', 'cat /data/row'), 'live')
+  t.notMatch(await user.type('swarmctl down -p twin --volumes >/dev/null; swarmctl volume ls -q'), 'twin')
 })
