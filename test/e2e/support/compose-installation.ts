@@ -7,8 +7,6 @@ import { type LabHost, swarmctlLauncher } from '../../../lab/lab-host.ts'
 import { productNode } from '../../../lab/product-node.ts'
 import type { RunResult } from '../../../lab/run.ts'
 
-const WAIT_MS = 300_000
-
 export const COMPOSE_PROGRAM = fromConda('docker-compose')
 /** The reason to skip a test that needs it. */
 export const WITHOUT_COMPOSE = !COMPOSE_PROGRAM && 'there is no Docker Compose: run "scripts/deps.sh --tests"'
@@ -19,6 +17,8 @@ export class ComposeInstallation {
   program = swarmctlLauncher
   /** more variables of the user's shell */
   env: NodeJS.ProcessEnv = {}
+  /** how long a line may take */
+  timeoutMs = 300_000
   readonly #host: LabHost
   readonly #manager: LabHost
 
@@ -45,7 +45,7 @@ export class ComposeInstallation {
     // The classic builder needs no plugin, and asks no registry about a base image that the engine has.
     const env = { ...this.#host.clientEnv('engine'), DOCKER_BUILDKIT: '0', ...this.env }
     const script = `${programs}\ncd '${this.folder}'\n${line}`
-    return this.#host.exec(['bash', '--norc', '-ec', script], { env, timeoutMs: WAIT_MS })
+    return this.#host.exec(['bash', '--norc', '-ec', script], { env, timeoutMs: this.timeoutMs })
   }
 
   /** Both streams, without the line's end. @throws if the line fails */
