@@ -21,6 +21,7 @@ import type { SimMachine } from './cluster/cluster-machine.ts'
 import { type ClusterProfile, drawClusterProfile } from './cluster/cluster-profile.ts'
 import { type Marks, SimulatedCluster } from './cluster/simulated-cluster.ts'
 import { BackupOperator } from './data/backup-operator.ts'
+import { CopyOperator } from './data/copy-operator.ts'
 import { DataAdvice } from './data/data-advice.ts'
 import { DataChecker } from './data/data-checker.ts'
 import { DataCommands } from './data/data-commands.ts'
@@ -115,6 +116,7 @@ class ClusterSimulation {
   readonly #rbacUsers: RbacUsers | undefined
   readonly #pipelines: Pipelines | undefined
   readonly #backups: BackupOperator | undefined
+  readonly #copies: CopyOperator | undefined
   readonly #clocks: WrongClocks | undefined
   readonly #powerCuts: PowerCuts | undefined
   #phase: 'forming' | 'calm' | 'stall' | 'storm' | 'healed' = 'forming'
@@ -166,6 +168,10 @@ class ClusterSimulation {
     const isCalm = (): boolean => this.#phase !== 'storm'
     if (profile.backupEveryMs)
       this.#backups = new BackupOperator({ ...this.#formation, commands, isCalm, random: random.fork() })
+    if (profile.copiesStack) {
+      const isUndisturbed = (): boolean => this.#phase === 'calm'
+      this.#copies = new CopyOperator({ ...this.#formation, commands, isCalm: isUndisturbed, random: random.fork() })
+    }
     cluster.observers.add((event, view) => {
       this.#changedMs = clock.nowMs()
       if (profile.hasClient) this.#availability.observe(event, view)
@@ -231,7 +237,9 @@ class ClusterSimulation {
       this.#disruptLater()
     }
     this.#lateMs = cluster.clock.nowMs() + calmMs / 3
-    this.#operateLater(0)
+    if (this.#copies) await this.#copies.begin()
+    if (this.#copies) this.#letAskLater(this.#copies, cluster.profile.operationEveryMs)
+    else this.#operateLater(0)
     if (!isOnlyData) this.#commandMachineLater()
     if (this.#rbacUsers) this.#letAskLater(this.#rbacUsers, rbacEveryMs)
     else if (this.#pipelines) this.#letAskLater(this.#pipelines, releaseEveryMs)
@@ -306,6 +314,7 @@ class ClusterSimulation {
         ...(this.#pipelines?.objects.complaints() ?? []),
         ...(this.#pipelines?.oneOffs.complaints() ?? []),
         ...(this.#powerCuts?.complaints() ?? []),
+        ...(this.#copies?.follow() ?? []),
         ...this.#requests.hanging(),
       ]
       open.push(...(this.#backups?.follow(open.length === 0) ?? []))
@@ -352,7 +361,8 @@ class ClusterSimulation {
     const leader = this.#cluster.leader()?.manager
     if (!leader) return
     // Pipelines do not say which services they are about to change, so no number of replicas is known to be the lowest.
-    if (!this.#pipelines) this.#availability.look(leader.store)
+    // A fill stops the tasks of its copy.
+    if (!this.#pipelines && !this.#copies) this.#availability.look(leader.store)
     if (!this.#pipelines) this.#starting.look(leader.store)
     if (number % 10 === 0) this.#reasons.look(leader.store)
     if (!profile.hasClient) return
@@ -404,7 +414,7 @@ class ClusterSimulation {
     })
   }
 
-  #letAskLater(users: RbacUsers | Pipelines | BackupOperator, meanMs: number): void {
+  #letAskLater(users: RbacUsers | Pipelines | BackupOperator | CopyOperator, meanMs: number): void {
     this.#cluster.clock.setTimer(2 * meanMs * this.#rbacRandom.float(), () => {
       if (this.#phase === 'healed') return
       users.operate()

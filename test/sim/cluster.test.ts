@@ -7,7 +7,7 @@ import { aNode, aService, aTask, statusOf } from '../support/objects.ts'
 import { quickOrFull } from '../support/soak.ts'
 import { runUntraced } from '../support/untraced.ts'
 import { ClusterCheckers } from './cluster/cluster-checkers.ts'
-import { type ClusterProfile, drawDataProfile } from './cluster/cluster-profile.ts'
+import { type ClusterProfile, drawCopyProfile, drawDataProfile } from './cluster/cluster-profile.ts'
 import { simulateCluster } from './cluster-simulation.ts'
 import { SIMULATORS, type Simulator, verdictOf } from './simulators.ts'
 import { ClusterViolation } from './world/cluster-violation.ts'
@@ -24,6 +24,8 @@ const LONG_OUTAGES: Partial<ClusterProfile> = {
   powerEveryMs: 5_000,
   downMs: 30_000,
 }
+
+const SHORT_COPIES: Partial<ClusterProfile> = { managers: 1, workers: 2, calmMs: 15_000, stormMs: 15_000 }
 
 interface Case {
   readonly simulate: Simulator
@@ -86,6 +88,11 @@ const QUICK: Readonly<Record<string, Case>> = {
     simulate: SIMULATORS.backups,
     seeds: [46],
     reaches: ['backups: a volume is restored', 'backups: a volume is recovered'],
+  },
+  'a copy of a stack gets whole data of one moment, only reads its source, and leaves nothing behind': {
+    simulate: ({ seed }) => simulateCluster({ seed, drawProfile: drawCopyProfile, profile: SHORT_COPIES }),
+    furtherSeeds: from(1),
+    reaches: ['copies: a fill reads two nodes', 'copies: a further fill is done', 'down --volumes: done'],
   },
   'users stay within their rights and every change has one record, through elections and restores': {
     simulate: SIMULATORS.rbac,
@@ -179,6 +186,11 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
     reaches: ['a snapshot expires', 'a stale lock is removed', 'a snapshot is marked', 'a replaced key is removed'].map(
       (branch) => `backups: ${branch}`,
     ),
+  },
+  'a fill of a copy fails, and another takes its data from a backup': {
+    simulate: SIMULATORS.copies,
+    furtherSeeds: from(1),
+    reaches: ['copies: a further fill is failed', 'copies: a volume is filled from a backup', 'stack promote: done'],
   },
   'users stay within their rights through upgrades, restores and forced clusters': {
     simulate: SIMULATORS.rbac,

@@ -2,6 +2,7 @@
 
 import {
   drawBackupProfile,
+  drawCopyProfile,
   drawDataProfile,
   drawFloorProfile,
   drawRbacProfile,
@@ -43,6 +44,7 @@ const BY_KIND = {
   cluster: (options) => simulateCluster({ ...options, profile: { hasClient: true } }),
   data: (options) => simulateCluster({ ...options, drawProfile: drawDataProfile }),
   backups: (options) => simulateCluster({ ...options, drawProfile: drawBackupProfile }),
+  copies: (options) => simulateCluster({ ...options, drawProfile: drawCopyProfile }),
   rbac: (options) => simulateCluster({ ...options, drawProfile: drawRbacProfile }),
   damage: (options) => simulateCluster({ ...options, profile: { damagesWorkers: true } }),
   hooks: (options) => simulateCluster({ ...options, profile: { hasHooks: true } }),

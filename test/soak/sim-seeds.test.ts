@@ -13,6 +13,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
   cluster: 8,
   data: 20,
   backups: 8,
+  copies: 8,
   rbac: 4,
   damage: 2,
   hooks: 2,
@@ -37,6 +38,7 @@ const RUNS: Readonly<Record<Kind, number>> = {
 const LIKE_CLUSTER: readonly Kind[] = [
   'data',
   'backups',
+  'copies',
   'rbac',
   'damage',
   'hooks',

@@ -24,6 +24,8 @@ export interface ClusterProfile {
   readonly movesOut?: true
   /** average time between the commands about backups, and the faults of their store; undefined means that there are none */
   readonly backupEveryMs?: number
+  /** in place of the operator, a user copies a stack with `--data-from` */
+  readonly copiesStack?: true
   readonly managers: number
   readonly workers: number
   /** duration of the phases without and with faults */
@@ -205,6 +207,27 @@ export function drawBackupProfile(random: SeededRandom): ClusterProfile {
     calmMs: 25_000,
     operationEveryMs: 3_000 + random.below(9_000),
     backupEveryMs: 1_000 + random.below(2_000),
+  }
+}
+
+/** The machines of `data`, with a stack that is copied. Faults are shorter and more frequent, so that they strike fills and some succeed. */
+export function drawCopyProfile(random: SeededRandom): ClusterProfile {
+  const between = (low: number, high: number) => low + random.float() * (high - low)
+  const managers = random.float() < 0.5 ? 3 : 1
+  return {
+    ...drawDataProfile(random),
+    ...beforeFaults(0.5, 0),
+    copiesStack: true,
+    managers,
+    workers: managers === 3 ? 1 : 3,
+    calmMs: between(10_000, 30_000),
+    operationEveryMs: between(1_500, 5_000),
+    crashEveryMs: random.float() < 0.6 ? between(8_000, 40_000) : Infinity,
+    diskFullEveryMs: random.float() < 0.4 ? between(8_000, 30_000) : Infinity,
+    downMs: between(1_000, 40_000),
+    partitionMs: between(1_000, 40_000),
+    startsOld: false,
+    rewinds: 0,
   }
 }
 

@@ -79,12 +79,12 @@ export class SessionWatch {
 
 /**
  * Statuses travel the other way, secrets of drivers are not in the store, and holds depend on the time too (cluster-holds.ts). The marks
- * of a database matter only until a task runs, and are not withdrawn then.
+ * of a database and of a copy matter only until a task runs, and are not withdrawn then.
  */
 function comparable(one: Assigned): readonly unknown[] {
   if (one.kind === 'secret' && one.secret.id.includes('.')) return []
   if (one.kind === 'overlay-service') return [JSON.parse(JSON.stringify({ ...one.service, hold: undefined }))]
-  const ignored = { status: 0, statusVersion: 0, keepsDatabase: 0, hasRunElsewhere: 0 }
+  const ignored = { status: 0, statusVersion: 0, keepsDatabase: 0, hasRunElsewhere: 0, isOfCopy: 0 }
   const plain = one.kind === 'task' ? { ...one.task, ...ignored, meta: one.task.meta.version } : one
   return [JSON.parse(JSON.stringify(plain))]
 }

@@ -11,7 +11,7 @@ import type { SimMachine } from '../cluster/cluster-machine.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { type Claim, Claims, type Start } from './data-claims.ts'
-import { allDisks, contains, contentsAt, isSameLine } from './data-contents.ts'
+import { allDisks, type Contents, contains, contentsAt, isSameLine } from './data-contents.ts'
 import { dataComplaints } from './data-convergence.ts'
 import { Deletions } from './data-deletions.ts'
 import { Divergences } from './data-divergences.ts'
@@ -88,6 +88,15 @@ export class DataChecker {
         forbid()
         reclaim()
       },
+    }
+  }
+
+  /** `down --volumes` of a copy, whose volumes have these names. */
+  removingAll(names: Iterable<string>, contents: readonly Contents[]): void {
+    this.#deletions.allow({ contents, copiesOf: undefined })
+    for (const name of names) {
+      this.#claims.giveUp(this.#claims.named(name))
+      this.#divergences.decided(name)
     }
   }
 

@@ -193,6 +193,11 @@ export class SimulatedVolumes implements NodeVolumes {
     return this.#freezes.size > 0
   }
 
+  /** Includes downloads, and copies that are not whole. */
+  copyIds(): readonly string[] {
+    return [...this.#copies.keys()]
+  }
+
   hasCopy(id: string, generation: number): boolean {
     return this.#whole(id).has(generation)
   }

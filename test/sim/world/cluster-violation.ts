@@ -69,6 +69,9 @@ export type ClusterProperty =
   | 'rebalancing'
   | 'volumes'
   | 'backups keep their promises'
+  | 'a copy starts on the whole data of one fill'
+  | 'a fill is of one moment'
+  | "a copy's source is only read"
   | 'a task starts on the newest data'
   | 'a slot keeps its claim'
   | 'services that share volumes run together'
