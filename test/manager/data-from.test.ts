@@ -153,6 +153,24 @@ t.test('a Replace waits five minutes for a node, and then leaves the copy on its
   t.match(release(), { state: 'live' })
 })
 
+t.test('after a Replace, no task starts on its new data while another volume has the former one', async (t) => {
+  const { r, c, fill, deploy, state } = await start(t)
+  await fill(LATEST)
+  await deploy()
+  await r.settle()
+  const running = (): number => c.running(c.store.byName('service', 'staging_web')!.id).length
+  r.before = (nodeId, { kind }) => {
+    if (nodeId === 'n3' && kind === 'install') throw new CodedError('ENGINE_UNAVAILABLE', 'the engine is down')
+  }
+  await fill({ ...LATEST, Replace: true })
+  await c.clock.advance(60_000)
+  t.equal(running(), 0)
+  t.match(state(), { State: 'running', HasData: false })
+  r.before = () => undefined
+  await r.settle()
+  t.match([state(), running()], [{ State: 'done', HasData: true }, 1])
+})
+
 t.test('each replica gets the data of its slot, also where the volumes have one name', async (t) => {
   const replicated = (stack: string, count: number): readonly ServiceSpec[] => [
     service(stack, 'own', [volume(stack, 'own.{{.Task.Slot}}')], '', count),

@@ -23,7 +23,7 @@ export interface CopyFill {
   readonly State: 'running' | 'done' | 'failed'
   /** why it has failed */
   readonly Error?: string | undefined
-  /** whether the copy has the whole data of this or an earlier fill */
+  /** whether the copy has the whole data of this or an earlier fill; false while the nodes switch from one to the other */
   readonly HasData: boolean
   readonly Pairs: readonly DataPair[]
 }

@@ -8,9 +8,13 @@ import { type StoreView, type Transaction, updateTo } from '../../store/types.ts
 const MAX_ERROR_LENGTH = 1_000
 
 /** Goes into the transaction that ends a restore, because the record of a volume without data soon vanishes with its problem. */
-export function notingFillError(view: StoreView, { id, forCopy }: VolumeRestore, message: string): Transaction {
-  const stack = forCopy === undefined ? undefined : view.byName('stack', forCopy)
-  return stack?.copy?.Fill.ID === id ? withFill(stack, { Error: message.slice(0, MAX_ERROR_LENGTH) }) : []
+export function notingFillError(view: StoreView, restore: VolumeRestore, message: string): Transaction {
+  return noting(view, restore, { Error: message.slice(0, MAX_ERROR_LENGTH) })
+}
+
+/** Goes into the transaction that lets the nodes replace the data. Until the last of them has done so, the volumes do not fit together. */
+export function notingSwitch(view: StoreView, restore: VolumeRestore): Transaction {
+  return noting(view, restore, { HasData: false })
 }
 
 /** Ends each fill whose restore is over, whatever has ended it. */
@@ -21,13 +25,16 @@ export function endedFills(view: StoreView): readonly Transaction[] {
     const volumes = view.list('volume')
     if (volumes.some(({ restore }) => restore?.id === fill.ID)) return []
     const filled = volumes.filter(({ restored }) => restored?.id === fill.ID)
-    if (filled.length < fill.Pairs.length) {
-      const HasData = fill.HasData && filled.length === 0
-      return [withFill(stack, { State: 'failed', Error: fill.Error ?? 'it was stopped', HasData })]
-    }
+    if (filled.length < fill.Pairs.length)
+      return [withFill(stack, { State: 'failed', Error: fill.Error ?? 'it was stopped' })]
     const Pairs = fill.Pairs.map((pair) => ({ ...pair, TakenAt: pair.TakenAt ?? filled[0]?.restored?.takenAt }))
     return [withFill(stack, { State: 'done', Error: undefined, HasData: true, Pairs })]
   })
+}
+
+function noting(view: StoreView, { id, forCopy }: VolumeRestore, change: Partial<CopyFill>): Transaction {
+  const stack = forCopy === undefined ? undefined : view.byName('stack', forCopy)
+  return stack?.copy?.Fill.ID === id ? withFill(stack, change) : []
 }
 
 function withFill(stack: Stack, change: Partial<CopyFill>): Transaction {

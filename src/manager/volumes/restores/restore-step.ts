@@ -15,6 +15,7 @@ import { isDown, isLive } from '../../tasks/slots.ts'
 import { removed, updated } from '../claims/binding.ts'
 import { nodeName, toSecond } from '../records/volume-texts.ts'
 import { isLost, tasksUsing } from '../records/volume-users.ts'
+import { notingSwitch } from './copy-fills.ts'
 import { hasPlacedNamesake, isDispensable } from './found-files.ts'
 import { byUrgency, isMisplaced, isUnplaced, placeRestore } from './restore-places.ts'
 import {
@@ -72,7 +73,10 @@ function advance(view: StoreView, members: readonly Restoring[], { nowMs, random
           : [],
     )
   if (members.every(({ move, restore }) => move && restore.reached === 'stopped'))
-    return members.map((volume) => updated(volume, { move: { ...volume.move!, phase: 'installing' } }))
+    return [
+      ...members.map((volume) => updated(volume, { move: { ...volume.move!, phase: 'installing' } })),
+      ...notingSwitch(view, members[0]!.restore),
+    ]
   if (members.some((volume) => jobUsing(view, volume))) return []
   const starting = members.filter(({ move }) => !move)
   return [...groupBy(starting, ({ nodeId, restore }) => `${nodeId}/${restore.toNodeId}`).values()].flatMap((group) => {
