@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
-import type { CopyFill } from '../../src/api/stacks/stack-copy.ts'
+import type { CopyFill } from '../../src/api/rbac/stack-copy.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import type { FoundVolume, VolumeCommand } from '../../src/api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'

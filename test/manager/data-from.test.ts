@@ -3,8 +3,8 @@
 
 import t, { type Test } from 'tap'
 import type { Rights } from '../../src/api/rbac/rights.ts'
+import type { DataFromJson, DataFromRequest } from '../../src/api/rbac/stack-copy.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
-import type { DataFromJson, DataFromRequest } from '../../src/api/stacks/stack-copy.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { changedObjects } from '../../src/manager/audit/audited-objects.ts'

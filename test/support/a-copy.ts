@@ -1,4 +1,4 @@
-import type { CopyFill, StackCopy } from '../../src/api/stacks/stack-copy.ts'
+import type { CopyFill, StackCopy } from '../../src/api/rbac/stack-copy.ts'
 
 /** The mark of a closed copy of "shop" that has its data. */
 export function aCopy(fill: Partial<CopyFill> = {}, Source = 'shop'): StackCopy {

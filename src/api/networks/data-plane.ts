@@ -133,7 +133,7 @@ export interface OverlayEndpoint {
   readonly targets?: Readonly<Record<string, number>>
   /** While an update changes the port of a route: maps the port to which the HTTP proxy may connect to that of this container. */
   readonly routePorts?: Readonly<Record<string, number>>
-  /** The name of the task's stack, if that is a copy of another (api/stacks/stack-copy.ts). */
+  /** The name of the task's stack, if that is a copy of another (api/rbac/stack-copy.ts). */
   readonly copy?: string
   /** true: the task may open connections only to end points with the same `copy` */
   readonly closed?: boolean

@@ -1,8 +1,8 @@
 // What the store keeps for RBAC: users, and the resources outside a stack that its deployers may use (exceptions).
 
-import type { StackCopy } from '../stacks/stack-copy.ts'
 import type { MovedIn } from './moved-in.ts'
 import type { Rights } from './rights.ts'
+import type { StackCopy } from './stack-copy.ts'
 
 export interface UserCertificate {
   /** the certificate's serial number, in the format of node:crypto */

@@ -11,7 +11,7 @@ export interface VolumeRestore {
   readonly id: string
   /** empty with `from` */
   readonly snapshotId: string
-  /** Set if the restore fills a copy of a stack (api/stacks/stack-copy.ts): that copy's name. Any failure of the download ends it. */
+  /** Set if the restore fills a copy of a stack (api/rbac/stack-copy.ts): that copy's name. Any failure of the download ends it. */
   readonly forCopy?: string | undefined
   /** With `forCopy`: the source's own data, which takes the place of a snapshot. */
   readonly from?: RestoreSource | undefined

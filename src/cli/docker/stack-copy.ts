@@ -1,7 +1,7 @@
-// Reads whether a stack is a copy of another (api/stacks/stack-copy.ts).
+// Reads whether a stack is a copy of another (api/rbac/stack-copy.ts).
 
-import type { StackCopyJson } from '../../api/stacks/copy-json.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
+import type { StackCopyJson } from '../../api/volumes/copy-json.ts'
 import type { ApiClient } from './client.ts'
 import { unlessTooOld } from './feature-level.ts'
 

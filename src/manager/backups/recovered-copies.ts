@@ -1,4 +1,4 @@
-// What `backup recover` makes of a copy (api/stacks/stack-copy.ts). No backup has its data, so it comes back as after `down`: with its mark,
+// What `backup recover` makes of a copy (api/rbac/stack-copy.ts). No backup has its data, so it comes back as after `down`: with its mark,
 // but without services and volumes.
 
 import type { Stack } from '../../api/objects.ts'

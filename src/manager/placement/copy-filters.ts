@@ -1,4 +1,4 @@
-// Keeps the tasks of a copy of a stack (api/stacks/stack-copy.ts) from starting without its data, or where nothing could close them.
+// Keeps the tasks of a copy of a stack (api/rbac/stack-copy.ts) from starting without its data, or where nothing could close them.
 
 import { LEVELS } from '../../api/feature-levels.ts'
 import type { Task } from '../../api/objects.ts'

@@ -1,7 +1,7 @@
-// Lists the stacks that are copies (api/stacks/stack-copy.ts). A copy is nothing wrong, unless it lacks its data.
+// Lists the stacks that are copies (api/rbac/stack-copy.ts). A copy is nothing wrong, unless it lacks its data.
 
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { redactedText } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'

@@ -1,9 +1,9 @@
-// What a deployer may do with a copy (api/stacks/stack-copy.ts): change the mark in its stack's record, and delete its data. Pure.
+// What a deployer may do with a copy (api/rbac/stack-copy.ts): change the mark in its stack's record, and delete its data. Pure.
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Stack, Volume } from '../../api/objects.ts'
 import { may, type Rights, sees } from '../../api/rbac/rights.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
 import type { StoreView } from '../store/types.ts'
 import { goesWithCopy, volumesOfCopy } from '../tasks/copy-volumes.ts'
 import { forbidden } from './rules/violation.ts'

@@ -1,9 +1,9 @@
-// Refuses a service of a copy (api/stacks/stack-copy.ts) that would write to the data of its source, or of anybody else.
+// Refuses a service of a copy (api/rbac/stack-copy.ts) that would write to the data of its source, or of anybody else.
 
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { invalidArgument } from '../../api/validation/refusal.ts'
 import { isClaimOf } from '../../api/volumes/record.ts'

@@ -1,10 +1,10 @@
-// Refuses services with which a copy of a stack (api/stacks/stack-copy.ts) would take another stack's clients, or could not be closed.
+// Refuses services with which a copy of a stack (api/rbac/stack-copy.ts) would take another stack's clients, or could not be closed.
 
 import { isNodeLocal } from '../../api/networks/node-local-network.ts'
 import { specsInUse } from '../../api/object-facts.ts'
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { invalidArgument, managerRefusal } from '../../api/validation/refusal.ts'
 import { printable } from '../../lib/text/escape-units.ts'

@@ -1,4 +1,4 @@
-// Keeps a copy (api/stacks/stack-copy.ts) from replacing a secret or config of others, which it reaches through `name:`. Routes and external
+// Keeps a copy (api/rbac/stack-copy.ts) from replacing a secret or config of others, which it reaches through `name:`. Routes and external
 // users follow the newest version, and `down` removes what has the stack's label. A copy may share one that has the same contents.
 
 import { STACK_LABEL, sharersOf } from '../../api/stacks/stack-plan.ts'

@@ -2,7 +2,7 @@
 
 import type { Stack } from '../../api/objects.ts'
 import { NO_EXCEPTIONS, type StackRecord } from '../../api/rbac/records.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView, Transaction } from './types.ts'
 

@@ -1,4 +1,4 @@
-// Which volumes and folders are a copy's (api/stacks/stack-copy.ts). No other stack may have data in them.
+// Which volumes and folders are a copy's (api/rbac/stack-copy.ts). No other stack may have data in them.
 
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'

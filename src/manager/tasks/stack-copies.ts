@@ -1,7 +1,7 @@
-// Which stacks are copies (api/stacks/stack-copy.ts).
+// Which stacks are copies (api/rbac/stack-copy.ts).
 
+import type { StackCopy } from '../../api/rbac/stack-copy.ts'
 import type { Labels } from '../../api/spec.ts'
-import type { StackCopy } from '../../api/stacks/stack-copy.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
 

@@ -1,8 +1,8 @@
 // A user who copies a stack with `--data-from`: again and again, with new data, from a backup, and until the copy is promoted or removed.
 // Meanwhile the volumes of both stacks move. After the faults, the user fills the copy once more, and then removes it.
 
+import type { DataFromRequest } from '../../../src/api/rbac/stack-copy.ts'
 import type { ServiceSpec } from '../../../src/api/spec.ts'
-import type { DataFromRequest } from '../../../src/api/stacks/stack-copy.ts'
 import { STACK_LABEL } from '../../../src/api/stacks/stack-plan.ts'
 import { poll } from '../../../src/lib/async/poll.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'

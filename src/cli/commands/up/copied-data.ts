@@ -1,6 +1,6 @@
 // Which volumes of a copy's project get their data from the source, and so never from this machine. Pure.
 
-import type { DataPair } from '../../../api/stacks/stack-copy.ts'
+import type { DataPair } from '../../../api/rbac/stack-copy.ts'
 import { scopedName } from '../../compose/names.ts'
 import type { CopySite } from '../stack/copy/copy-site.ts'
 import { hasSourceData, type MountedPath } from './project-paths.ts'

@@ -2,10 +2,10 @@
 
 import { Writable } from 'node:stream'
 import type { RouteJson } from '../../../api/http/route-json.ts'
+import type { DataPair } from '../../../api/rbac/stack-copy.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { PROJECT_PATH_LABEL } from '../../../api/stacks/project-files.ts'
-import type { DataPair } from '../../../api/stacks/stack-copy.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import type { Context } from '../../command.ts'
 import { readMovedIn } from '../../docker/moved-in.ts'

@@ -1,6 +1,6 @@
 // Says whether a stack is a copy, and how far its fill has come.
 
-import type { StackCopyJson } from '../../../api/stacks/copy-json.ts'
+import type { StackCopyJson } from '../../../api/volumes/copy-json.ts'
 import { redactedText, wholeView } from '../../rbac/scoped-view.ts'
 import { copyOf } from '../../tasks/stack-copies.ts'
 import { restoreText } from '../../volumes/restores/restore-step.ts'

@@ -1,7 +1,7 @@
-// Promotes a copy (api/stacks/stack-copy.ts) to an ordinary stack, or changes what its tasks may reach.
+// Promotes a copy (api/rbac/stack-copy.ts) to an ordinary stack, or changes what its tasks may reach.
 
 import { ADMIN, sees } from '../../../api/rbac/rights.ts'
-import type { CopyUpdateRequest, StackCopy } from '../../../api/stacks/stack-copy.ts'
+import type { CopyUpdateRequest, StackCopy } from '../../../api/rbac/stack-copy.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { withState } from '../../cron/settle-due-times.ts'

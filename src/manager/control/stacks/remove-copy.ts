@@ -1,9 +1,9 @@
-// Deletes the data of a copy (api/stacks/stack-copy.ts) whose services are gone. The mark goes last, so the request can be repeated.
+// Deletes the data of a copy (api/rbac/stack-copy.ts) whose services are gone. The mark goes last, so the request can be repeated.
 
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../../api/objects.ts'
+import type { StackCopy } from '../../../api/rbac/stack-copy.ts'
 import type { CopyDataJson, RemovedCopyJson } from '../../../api/stacks/removed-copy.ts'
-import type { StackCopy } from '../../../api/stacks/stack-copy.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import { poll } from '../../../lib/async/poll.ts'

@@ -1,7 +1,7 @@
-// Keeps the state of a copy's fill (api/stacks/stack-copy.ts) in step with the restore that does the work. Pure.
+// Keeps the state of a copy's fill (api/rbac/stack-copy.ts) in step with the restore that does the work. Pure.
 
 import type { Stack } from '../../../api/objects.ts'
-import type { CopyFill } from '../../../api/stacks/stack-copy.ts'
+import type { CopyFill } from '../../../api/rbac/stack-copy.ts'
 import type { VolumeRestore } from '../../../api/volumes/restore.ts'
 import { type StoreView, type Transaction, updateTo } from '../../store/types.ts'
 

@@ -1,6 +1,6 @@
 // The flags with which `up` and `stack deploy` make a stack a copy of another.
 
-import type { DataFromRequest } from '../../../../api/stacks/stack-copy.ts'
+import type { DataFromRequest } from '../../../../api/rbac/stack-copy.ts'
 import { localZone } from '../../../../lib/time/time-zone.ts'
 import type { Context } from '../../../command.ts'
 import { CliError } from '../../../line/cli-error.ts'

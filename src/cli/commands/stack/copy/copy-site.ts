@@ -2,8 +2,8 @@
 
 import { LEVELS } from '../../../../api/feature-levels.ts'
 import type { ComposeFolder } from '../../../../api/rbac/moved-in.ts'
+import type { StackCopy } from '../../../../api/rbac/stack-copy.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import type { StackCopy } from '../../../../api/stacks/stack-copy.ts'
 import type { VolumeJson } from '../../../../api/volumes/json.ts'
 import { scopedName } from '../../../compose/names.ts'
 import { type ApiClient, ignoreDaemonError } from '../../../docker/client.ts'

@@ -1,6 +1,6 @@
 // Tells what a request for another stack's data will do. Pure.
 
-import type { DataFromJson, DataPair } from '../../../../api/stacks/stack-copy.ts'
+import type { DataFromJson, DataPair } from '../../../../api/rbac/stack-copy.ts'
 import { bytesSize } from '../../../../lib/go-text/units.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import { alignColumns, LISTING } from '../../../output/table.ts'

@@ -1,7 +1,7 @@
 // Asks what the flags of a copy would do, and does it just before the release is stored.
 
+import type { CopyUpdateRequest, DataFromJson, DataFromRequest, DataPair } from '../../../../api/rbac/stack-copy.ts'
 import type { ServiceSpec } from '../../../../api/spec.ts'
-import type { CopyUpdateRequest, DataFromJson, DataFromRequest, DataPair } from '../../../../api/stacks/stack-copy.ts'
 import type { Context } from '../../../command.ts'
 import { copyPath } from '../../../docker/stack-copy.ts'
 import type { CopySite } from './copy-site.ts'

@@ -1,7 +1,7 @@
 // A copy that is getting its data while a command deploys it. The leader holds the stack's release until the data is whole.
 
-import type { StackCopyJson } from '../../../../api/stacks/copy-json.ts'
-import type { CopyFill } from '../../../../api/stacks/stack-copy.ts'
+import type { CopyFill } from '../../../../api/rbac/stack-copy.ts'
+import type { StackCopyJson } from '../../../../api/volumes/copy-json.ts'
 import { printable } from '../../../../lib/text/escape-units.ts'
 import type { Context } from '../../../command.ts'
 import { copyPath } from '../../../docker/stack-copy.ts'

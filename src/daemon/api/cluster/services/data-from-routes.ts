@@ -1,6 +1,6 @@
 // `/swarmd/stacks/{id}/copy`: makes a stack a copy of another, and shows how far its data has come.
 
-import type { DataFromRequest } from '../../../../api/stacks/stack-copy.ts'
+import type { DataFromRequest } from '../../../../api/rbac/stack-copy.ts'
 import { flag, list, object, pointer, taskCount, text } from '../../../../api/validation/decode.ts'
 import { serviceSpecDecoder } from '../../../../api/validation/service-decoder.ts'
 import { copyJson } from '../../../../manager/control/copies/copy-json.ts'

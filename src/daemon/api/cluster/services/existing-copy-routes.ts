@@ -1,6 +1,6 @@
 // The requests that promote, open and remove a stack that is a copy.
 
-import type { CopyUpdateRequest } from '../../../../api/stacks/stack-copy.ts'
+import type { CopyUpdateRequest } from '../../../../api/rbac/stack-copy.ts'
 import { flag, object, pointer } from '../../../../api/validation/decode.ts'
 import { promoteCopy, updateCopy } from '../../../../manager/control/stacks/change-copy.ts'
 import { removeCopy } from '../../../../manager/control/stacks/remove-copy.ts'

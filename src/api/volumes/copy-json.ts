@@ -1,7 +1,7 @@
 // What clients read about a copy of a stack.
 
-import type { TransferJson } from '../volumes/json.ts'
-import type { StackCopy } from './stack-copy.ts'
+import type { StackCopy } from '../rbac/stack-copy.ts'
+import type { TransferJson } from './json.ts'
 
 /** The answer of `GET /swarmd/stacks/{id}/copy`. */
 export interface StackCopyJson {
