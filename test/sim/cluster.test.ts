@@ -92,7 +92,7 @@ const QUICK: Readonly<Record<string, Case>> = {
   'a copy of a stack gets whole data of one moment, only reads its source, and leaves nothing behind': {
     simulate: ({ seed }) => simulateCluster({ seed, drawProfile: drawCopyProfile, profile: SHORT_COPIES }),
     furtherSeeds: from(1),
-    reaches: ['copies: a fill reads two nodes', 'copies: a further fill is done', 'down --volumes: done'],
+    reaches: ['copies: a fill reads two nodes', 'copies: data is replaced', 'down --volumes: done'],
   },
   'users stay within their rights and every change has one record, through elections and restores': {
     simulate: SIMULATORS.rbac,
@@ -190,7 +190,7 @@ const OF_THE_SOAK: Readonly<Record<string, Case>> = {
   'a fill of a copy fails, and another takes its data from a backup': {
     simulate: SIMULATORS.copies,
     furtherSeeds: from(1),
-    reaches: ['copies: a further fill is failed', 'copies: a volume is filled from a backup', 'stack promote: done'],
+    reaches: ['copies: a fill is failed', 'copies: a volume is filled from a backup', 'stack promote: done'],
   },
   'users stay within their rights through upgrades, restores and forced clusters': {
     simulate: SIMULATORS.rbac,
