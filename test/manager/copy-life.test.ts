@@ -5,8 +5,9 @@ import type { Volume } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { CopyFill } from '../../src/api/rbac/stack-copy.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
-import type { FoundVolume, VolumeCommand } from '../../src/api/volumes/commands.ts'
-import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
+import type { FoundVolume, Inventory, VolumeCommand } from '../../src/api/volumes/commands.ts'
+import { COPIES_LABEL, KEPT_LABEL } from '../../src/api/volumes/labels.ts'
+import { CodedError } from '../../src/lib/errors.ts'
 import { jobJson } from '../../src/manager/control/services/job-json.ts'
 import { resumeJob, runJob } from '../../src/manager/control/services/jobs.ts'
 import { promoteCopy } from '../../src/manager/control/stacks/change-copy.ts'
@@ -115,6 +116,12 @@ async function ended(
   }
   const silent = new Set<string>()
   const sent: string[] = []
+  /** the nodes that report a replica of each volume, and fail once to delete it */
+  const failing = new Set<string>()
+  const inventoryOf = (id: string): Inventory => ({
+    ...inventory(...store.volumesOfNode(id).map(found)),
+    copies: failing.has(id) ? store.list('volume').map((one) => ({ id: one.id, generations: [1], details: [] })) : [],
+  })
   const found = ({ spec }: Volume): Partial<FoundVolume> => ({ name: spec.Name, labels: spec.Labels })
   const rights: Rights = { role: 'deployer', stacks: ['shop'] }
   const propose = (transaction: Transaction): Promise<number> => {
@@ -124,12 +131,14 @@ async function ended(
   const loops = {
     keeper: { isBusy: () => false },
     surveyor: {
-      survey: async (id: string) => (silent.has(id) ? undefined : inventory(...store.volumesOfNode(id).map(found))),
+      survey: async (id: string) => (silent.has(id) ? undefined : inventoryOf(id)),
       dropping: (work: () => unknown) => work(),
     },
     commands: {
-      call: async (id: string, command: VolumeCommand) =>
-        sent.push(`${id} ${command.kind}${command.kind === 'remove' ? ` ${command.name}` : ''}`),
+      call: async (id: string, command: VolumeCommand) => {
+        if (failing.delete(id)) throw new CodedError('STREAM_LOST', 'the stream is lost')
+        sent.push(`${id} ${command.kind}${command.kind === 'remove' ? ` ${command.name}` : ''}`)
+      },
     },
   }
   const remove = () =>
@@ -137,7 +146,7 @@ async function ended(
       const all = { ...context, ...loops, rights, proposer: { propose }, signal: new AbortController().signal }
       return removeCopy(all as unknown as MaintenanceContext, 'shop', async () => [])
     })
-  return { store, silent, sent, remove }
+  return { store, silent, failing, sent, remove }
 }
 
 const REPLICA = { nodeId: 'n2', generation: 1, takenAt: '', pauseMs: 0 }
@@ -186,6 +195,19 @@ t.test('a node that does not answer keeps the mark, and the removal ends when it
   silent.clear()
   t.match(await remove(), { Removed: [{ Name: 'shop_data' }] })
   t.equal(copyOf(store, 'shop'), undefined)
+})
+
+t.test('the removal waits for a silent node that may have an unfinished replica', async (t) => {
+  const spec = { Name: 'shop_data', Labels: { ...OWN, [COPIES_LABEL]: '1' } }
+  const { silent, remove } = await ended(t, [['n1', 'shop_data', { spec }]])
+  silent.add('n2')
+  t.match(await remove(), { Failed: [{ Name: 'shop_data', Reason: /node n2 may have a part of it/ }] })
+})
+
+t.test('a volume counts as removed only when its replicas are deleted', async (t) => {
+  const { failing, sent, remove } = await ended(t, [['n1', 'shop_data', { copies: [REPLICA] }]])
+  failing.add('n2')
+  t.same([(await remove()).Failed, sent], [[], ['n1 remove shop_data', 'n2 drop']])
 })
 
 t.test("a deployer changes only a copy's mark, and lets its data out only if he sees the source", async (t) => {

@@ -5,7 +5,7 @@ import type { Volume } from '../../../api/objects.ts'
 import type { StackCopy } from '../../../api/rbac/stack-copy.ts'
 import type { CopyDataJson, RemovedCopyJson } from '../../../api/stacks/removed-copy.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
-import { KEPT_LABEL } from '../../../api/volumes/labels.ts'
+import { copySettings, KEPT_LABEL } from '../../../api/volumes/labels.ts'
 import { poll } from '../../../lib/async/poll.ts'
 import { CodedError, errorMessage } from '../../../lib/errors.ts'
 import { redactedAnswer, wholeView } from '../../rbac/scoped-view.ts'
@@ -114,7 +114,7 @@ async function deleteWithReplicas(
   answers: Answers,
 ): Promise<void> {
   const { view, commands, keeper, surveyor, signal } = context
-  const { id, spec, nodeId, copies, leftBehind } = volume
+  const { id, spec, nodeId, leftBehind } = volume
   if (keeper.isBusy(id) || leftBehind.length > 0)
     throw new CodedError('CONFLICT', 'a transfer of it has not ended: repeat this')
   if (view.volumesKeptFrom(spec.Name).some((kept) => needsOriginal(view, stack, kept)))
@@ -122,9 +122,9 @@ async function deleteWithReplicas(
   const inventories = new Map(
     [...answers].flatMap(([at, one]) => (typeof one === 'string' ? [] : [[at, one] as const])),
   )
-  // The record does not list a replica whose first transfer is unfinished.
+  // The replicas go before the record, because `deleteVolume` passes over a node that fails, and knows none that is unfinished.
   for (const [at, inventory] of inventories)
-    if (inventory.copies.some((one) => one.id === id) && !copies.some((one) => one.nodeId === at))
+    if (inventory.copies.some((one) => one.id === id))
       await surveyor.dropping(() => commands.call(at, { kind: 'drop', id }, signal))
   // A node may have somebody else's volume under the name of one that the record expects or misses.
   const { labels = {} } = inventories.get(nodeId)?.volumes.find(({ name }) => name === spec.Name) ?? {}
@@ -142,6 +142,10 @@ function obstacleOf(view: StoreView, stack: string, volume: Volume, answers: Ans
   const silent = [volume, ...copies, ...leftBehind].find((one) => typeof answers.get(one.nodeId) === 'string')
   if (silent)
     return `node ${nodeName(view, silent.nodeId)} has data of it, and does not answer: repeat this when that node is back or removed`
+  // No record lists a replica whose first transfer is unfinished.
+  const [unasked] = [...answers].find(([, answer]) => typeof answer === 'string') ?? []
+  if (unasked && copySettings(spec.Labels).copies > 0)
+    return `node ${nodeName(view, unasked)} may have a part of it, and does not answer: repeat this when that node is back or removed`
   return view.get('node', nodeId) ? removalObstacle(view, stack, nodeId, spec.Name) : ''
 }
 
