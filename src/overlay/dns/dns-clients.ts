@@ -97,7 +97,7 @@ export class DnsClients {
       const addresses = attachments.flatMap((local) => local.addresses.map(plainAddress))
       const task = addresses.map((address) => tasks.get(address)).find((one) => one !== undefined)
       const isKnownByRecords = task !== undefined && attachments.every(({ others }) => others === undefined)
-      const closure = attachments.map((local) => closureOf(local, (id) => recordsOf.get(id) ?? [])).find(Boolean)
+      const closure = attachments.map((local) => closureOf(local, (id) => recordsOf.get(id) ?? [], state)).find(Boolean)
       // A query is a datagram to the outside too, and its name can carry data.
       const closed = closure && { closure, forwards: false }
       const made = { ...clientOf(attachments, state, names), isKnownByRecords, stack: '', ...task, ...closed }

@@ -66,7 +66,8 @@ export function planProbes({ request, state, locals, namespace }: ProbePlanInput
   for (const network of [...state.networks.values()].sort((a, b) => compareText(a.id, b.id))) {
     const all = (byNetwork.get(network.id) ?? []).sort((a, b) => compareText(a.taskId, b.taskId))
     // A closed container is refused by its own node, which would count as an answer from the other.
-    const closure = (local: LocalAttachment) => closureOf(local, (id) => all.filter(({ taskId }) => taskId === id))
+    const closure = (local: LocalAttachment) =>
+      closureOf(local, (id) => all.filter(({ taskId }) => taskId === id), state)
     const sources = locals.filter(({ networkId, sandbox }) => networkId === network.id && sandbox)
     const source = sources.find((local) => !closure(local)) ?? sources[0]
     if (network.ingress || !wanted(network.id) || !source?.sandbox) continue

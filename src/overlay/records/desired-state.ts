@@ -48,6 +48,8 @@ export interface DesiredState {
   readonly endpoints: ReadonlyMap<string, OverlayEndpoint>
   /** One record for each service on each of its networks, by `serviceId/networkId`. */
   readonly services: ReadonlyMap<string, OverlayService>
+  /** The ids of this node's last tasks that were not closed when their records went. Their containers may still be stopping. */
+  readonly leftOpen?: ReadonlySet<string> | undefined
 }
 
 export interface HostModePort {
@@ -86,6 +88,8 @@ export type OtherNetworks = 'gateway' | 'internal'
 /** Id of the egress network. Each node has its own, for containers that need access to the outside but publish no ports. */
 export const EGRESS_NETWORK_ID = 'egress'
 
+const MAX_LEFT_OPEN = 1_000
+
 export const EMPTY_STATE: DesiredState = {
   self: undefined,
   revision: 0,
@@ -114,6 +118,7 @@ export class DesiredStore {
   readonly #networks = new Map<string, OverlayNetwork>()
   readonly #endpoints = new Map<string, OverlayEndpoint>()
   readonly #services = new Map<string, OverlayService>()
+  readonly #leftOpen = new Set<string>()
 
   /** The current state. It is a live view, not a copy: `apply` changes its maps. */
   get state(): DesiredState {
@@ -124,6 +129,7 @@ export class DesiredStore {
       networks: this.#networks,
       endpoints: this.#endpoints,
       services: this.#services,
+      leftOpen: this.#leftOpen,
     }
   }
 
@@ -133,7 +139,10 @@ export class DesiredStore {
     this.#revision = change.revision
     const named = change.set.map(dataPlaneKey)
     const removed = change.complete ? this.#keysExcept(named) : change.removed
-    for (const key of removed) this.#mapOf(key.kind).delete(key.id)
+    for (const { kind, id } of removed) {
+      if (kind === 'end-point') this.#noteLeaving(this.#endpoints.get(id))
+      this.#mapOf(kind).delete(id)
+    }
     for (const [at, record] of change.set.entries()) this.#put(named[at]!.id, record)
     return [...removed, ...named]
   }
@@ -150,6 +159,14 @@ export class DesiredStore {
       ...[...this.#endpoints.values()].map((endpoint) => ({ kind: 'end-point', endpoint }) as const),
       ...[...this.#services.values()].map((service) => ({ kind: 'overlay-service', service }) as const),
     ]
+  }
+
+  #noteLeaving(endpoint: OverlayEndpoint | undefined): void {
+    if (!endpoint || endpoint.nodeNumber !== this.#self?.number) return
+    this.#leftOpen.delete(endpoint.taskId)
+    if (!endpoint.closed) this.#leftOpen.add(endpoint.taskId)
+    const [oldest] = this.#leftOpen
+    if (this.#leftOpen.size > MAX_LEFT_OPEN) this.#leftOpen.delete(oldest!)
   }
 
   #keysExcept(keys: readonly DataPlaneKey[]): readonly DataPlaneKey[] {

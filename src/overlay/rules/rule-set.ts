@@ -414,10 +414,10 @@ export class RuleSet {
     })
   }
 
-  #deriveClosed({ networks }: DesiredState): Fragment {
+  #deriveClosed({ networks, leftOpen }: DesiredState): Fragment {
     const records = (keys: Iterable<string>) => [...keys].flatMap((key) => this.#endpoints.get(key) ?? [])
     const links = [...this.#locals.values()].flatMap((local) => {
-      const closure = closureOf(local, (taskId) => records(this.#endpointsOfTask.of(taskId)))
+      const closure = closureOf(local, (taskId) => records(this.#endpointsOfTask.of(taskId)), { leftOpen })
       if (!closure) return []
       const isRouted = local.networkId === EGRESS_NETWORK_ID || networks.get(local.networkId)?.ingress
       return [{ ...closure, local, routed: isRouted ? this.#localAddresses(local) : undefined }]
