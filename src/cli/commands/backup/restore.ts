@@ -187,7 +187,7 @@ function current({ ID, RestoreID, Name }: RestoredVolumeJson, listed: readonly V
 
 function progressOf(name: string, { Restore, Transfer, Starting }: VolumeJson): VolumeProgress {
   if (!Restore) return { name, status: Starting && 'starting its tasks' }
-  return { name, status: Restore.Status, transfer: Restore.Phase === 'downloading' ? Transfer : undefined }
+  return { name, status: Restore.Status, transfer: Transfer }
 }
 
 export const restoreCommand: Command = {
