@@ -2,6 +2,7 @@
 // test/e2e/ read live volumes; here the data comes from a backup.
 
 import t, { type Test } from 'tap'
+import { writtenVolumeMount } from '../../src/api/mounts/written-volume.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { DataFromJson, DataFromRequest } from '../../src/api/rbac/stack-copy.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
@@ -204,6 +205,17 @@ t.test('the place decides and not the name, and the plan says what has no partne
     'staging_cache (/cache of staging_db) gets no data: shop has no data at that place.',
     'shop_uploads (/d of shop_web) is not copied: the copy has no data at that place.',
   ])
+})
+
+t.test("a replica's written files have a partner, although a planned spec names no packs", async (t) => {
+  const Mounts = [
+    volume('shop', 'data'),
+    writtenVolumeMount({ serviceName: 'shop_db', slot: 1 }, { [STACK_LABEL]: 'shop' }),
+  ]
+  const { c, fill } = await start(t, [service('shop', 'db', Mounts, 'n1')])
+  await c.changeService('shop_db', () => ({ writtenSlots: [1] }))
+  const plan = await fill({ Services: [STAGING[0]!], DryRun: true })
+  t.same(pairsOf(plan), ['n1/shop_data n3/staging_data', 'n1/shop_db.written.1 n3/staging_db.written.1'])
 })
 
 t.test('a node without room is passed over, and the refusal says so if it is the only one', async (t) => {

@@ -2,6 +2,7 @@
 
 import { isWithin, overlaps } from '../../../api/mounts/bind-sources.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
+import { writtenVolumeMount } from '../../../api/mounts/written-volume.ts'
 import type { Service } from '../../../api/objects.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { StoreView } from '../../store/types.ts'
@@ -48,7 +49,9 @@ export function pairPlaces(
   const pairs: Pair[] = []
   const empty: Pairing['empty'][number][] = []
   const wanted = services
-    .flatMap((service) => slotsOf(service).flatMap((slot) => placesOf(withNotedVolumes(view, names, service), slot)))
+    .flatMap((service) =>
+      slotsOf(service).flatMap((slot) => placesOf(withNotedVolumes(view, names, service, slot), slot)),
+    )
     .filter(({ name, writes }) => writes || !isFolder(name))
   // A whole volume comes before its parts, and a folder before those in it.
   const depthOf = ({ name, subpath }: DataPlace): number => name.split('/').length + subpath.length
@@ -82,9 +85,14 @@ function partnerName({ stack, source }: StackNames, service: Service): string {
 }
 
 /** A new service finds such volumes by their records, as if it had been removed and deployed again. */
-function withNotedVolumes(view: StoreView, names: StackNames, service: Service): Service {
+function withNotedVolumes(view: StoreView, names: StackNames, service: Service, slot: number): Service {
   const { databaseVolumes, writtenSlots } = view.byName('service', partnerName(names, service)) ?? {}
-  return { ...service, databaseVolumes, writtenSlots }
+  if (!writtenSlots?.includes(slot)) return { ...service, databaseVolumes }
+  // A planned spec does not refer to its packs yet, so nothing in it says that it keeps written files.
+  const { Name: serviceName = '', Labels, TaskTemplate: { ContainerSpec: container, ...template } = {} } = service.spec
+  const Mounts = [...(container?.Mounts ?? []), writtenVolumeMount({ serviceName, slot }, Labels)]
+  const TaskTemplate = { ...template, ContainerSpec: { ...container, Mounts } }
+  return { ...service, databaseVolumes, spec: { ...service.spec, TaskTemplate } }
 }
 
 function originOf(view: StoreView, names: StackNames, place: DataPlace): Origin | undefined {
