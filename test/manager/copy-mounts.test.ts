@@ -4,11 +4,11 @@ import t from 'tap'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL, VERSION_OF_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { createSecret, updateLabels } from '../../src/manager/control/secrets-configs.ts'
-import { checkCopyMounts } from '../../src/manager/specs/copy-mounts.ts'
+import { checkCopyMounts, checkMountsIfCopy } from '../../src/manager/specs/copy-mounts.ts'
 import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import { Store } from '../../src/manager/store/store.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
-import { aCopy } from '../support/a-copy.ts'
+import { aCopy, anOpenCopy } from '../support/a-copy.ts'
 import { aNode, aService } from '../support/objects.ts'
 import { ReleasedStack } from './support/released-stack.ts'
 
@@ -95,7 +95,7 @@ t.test('later deployments and updates of a copy are checked too, and no other st
   await shop.cluster.create('live_db', db('live', volume('data')))
   await shop.deploy([db('shop', volume('data'))])
   await shop.deploy([db('shop', volume('own'))])
-  await shop.cluster.write(storingCopy(shop.cluster.store, 'shop', aCopy({}, 'live'), 'mark', 0))
+  await shop.cluster.write(storingCopy(shop.cluster.store, 'shop', anOpenCopy({}, 'live'), 'mark', 0))
   await t.rejects(shop.submit([db('shop', volume('data'))]), /shop is a copy/)
   await t.rejects(
     shop.update('shop_db', () => db('shop', volume('data'))),
@@ -120,4 +120,16 @@ t.test("a copy neither replaces nor takes over another stack's secret, but repla
   )
   await create('staging', 'own')
   await t.resolves(create('staging', 'own.2', 'own'))
+})
+
+t.test("the source may not write to its copy's data, but may read it, and another stack is not asked", async (t) => {
+  const store = new Store()
+  const spec = { Name: '/srv/staging', Labels: { [STACK_LABEL]: 'staging' } }
+  store.restore(1, [newVolume('v', { spec, nodeId: 'n1', storage: 'fixed' })])
+  const [mark] = storingCopy(store, 'staging', aCopy(), 'mark', 0)
+  store.restore(2, [...store.list('volume'), ...(mark?.kind === 'create' ? [mark.object] : [])])
+  t.throws(() => checkMountsIfCopy(store, db('shop', bind('/srv/staging/pg'))), /has the data of its copy staging/)
+  t.doesNotThrow(() => checkMountsIfCopy(store, db('shop', { ...bind('/srv/staging'), ReadOnly: true })))
+  t.doesNotThrow(() => checkMountsIfCopy(store, db('shop', bind('/srv'))))
+  t.doesNotThrow(() => checkMountsIfCopy(store, db('blog', bind('/srv/staging'))))
 })

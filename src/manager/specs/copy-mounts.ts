@@ -1,5 +1,6 @@
 // Refuses a service of a copy (api/rbac/stack-copy.ts) that would write to the data of its source, or of anybody else.
 
+import { isWithin } from '../../api/mounts/bind-sources.ts'
 import { isFolder } from '../../api/mounts/stored-folders.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { StackCopy } from '../../api/rbac/stack-copy.ts'
@@ -11,6 +12,7 @@ import { printable } from '../../lib/text/escape-units.ts'
 import { claimsOn } from '../rbac/rules/volume-owner.ts'
 import { checkInWhole } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
+import { volumesOfCopy } from '../tasks/copy-volumes.ts'
 import { copyOf } from '../tasks/stack-copies.ts'
 import { folderPlaces, haveFilesInCommon, type MountPlace, mountPlaces, type Place } from './mount-places.ts'
 
@@ -49,11 +51,37 @@ export function checkCopyMounts(
   })
 }
 
-/** `checkCopyMounts` for one service, if its stack is a copy. */
+/** `checkCopyMounts` for one service, if its stack is a copy. A service of a copy's source may not write to that copy's data either. */
 export function checkMountsIfCopy(view: StoreView, spec: ServiceSpec): void {
   const stack = spec.Labels?.[STACK_LABEL] ?? ''
   const copy = checkInWhole(view, (whole) => copyOf(whole, stack))
   if (copy) checkCopyMounts(view, stack, copy, [spec])
+  else checkInWhole(view, (whole) => checkSourceMounts(whole, stack, spec))
+}
+
+/** Production would serve the copy's data, which `down --volumes` deletes. */
+function checkSourceMounts(view: StoreView, source: string, spec: ServiceSpec): void {
+  for (const { name: stack, copy } of view.list('stack')) {
+    if (copy?.Source !== source) continue
+    const taken = volumesOfCopy(view, stack).flatMap(placesOfRecord)
+    const found = mountPlaces(view, spec).find(
+      ({ mount, place }) => !mount.ReadOnly && taken.some((other) => isInside(place, other)),
+    )
+    if (!found) continue
+    const fact = `service ${spec.Name} would write to ${found.mount.Source} at ${found.mount.Target}, which has the data of its copy ${stack}`
+    throw invalidArgument(printable(`${fact}: change that mount, or run \`swarmctl stack promote ${stack}\` first`))
+  }
+}
+
+/** A parent of the copy's folder does not count, because the service does not take that folder for its data. */
+function isInside(place: Place, other: Place): boolean {
+  return place.kind === 'folder' && other.kind === 'folder'
+    ? isWithin(place.path, other.path)
+    : haveFilesInCommon(place, other)
+}
+
+function placesOfRecord({ spec: { Name: name } }: Volume): readonly Place[] {
+  return isFolder(name) ? folderPlaces(name) : [{ kind: 'volume', name }]
 }
 
 function takenPlaces(view: StoreView, stack: string, specs: readonly ServiceSpec[]): readonly Taken[] {
@@ -63,9 +91,8 @@ function takenPlaces(view: StoreView, stack: string, specs: readonly ServiceSpec
     .filter(({ spec }) => spec.Labels?.[STACK_LABEL] !== stack && !names.has(spec.Name))
     .flatMap(({ spec }) => mountPlaces(view, spec).map(({ place }) => ({ place, by: `service ${spec.Name} mounts` })))
   const claimed = view.list('volume').flatMap((volume) => {
-    const [by, name] = [otherOwner(volume, stack), volume.spec.Name]
-    const places: readonly Place[] = isFolder(name) ? folderPlaces(name) : [{ kind: 'volume', name }]
-    return by ? places.map((place) => ({ place, by: `${by} has its data in` })) : []
+    const by = otherOwner(volume, stack)
+    return by ? placesOfRecord(volume).map((place) => ({ place, by: `${by} has its data in` })) : []
   })
   const ofCompose = view
     .list('stack')
