@@ -15,11 +15,13 @@ async function start(t: Test) {
   if (state.kind === 'manager') await state.proposer.propose(storingCopy(store, 'staging', aCopy(), 'mark', 0))
   for (const stack of ['shop', 'staging']) {
     const Labels = { [STACK_LABEL]: stack, 'io.swarmctl.schedule': '0 3 * * *' }
+    const network = { Name: `${stack}_default`, Driver: 'overlay', Labels: { [STACK_LABEL]: stack } }
+    await api.admin.ask('POST', '/networks/create', { body: network })
     const body = {
       Name: `${stack}_mail`,
       Labels,
       Mode: { ReplicatedJob: {} },
-      TaskTemplate: { ContainerSpec: { Image: 'x' } },
+      TaskTemplate: { ContainerSpec: { Image: 'x' }, Networks: [{ Target: network.Name }] },
     }
     await api.admin.ask('POST', '/services/create', { body })
   }
@@ -48,7 +50,10 @@ t.test('only a deployer of both stacks opens, closes and promotes a copy, and th
 
 t.test('down --volumes refuses a stack that is no copy, and plain down keeps the mark', async (t) => {
   const { store, ann } = await start(t)
-  t.match(await ann.swarmctl('down', '-p', 'shop', '-v'), { code: 1, stderr: /shop is no copy, so nothing is removed/ })
+  t.match(await ann.swarmctl('down', '-p', 'shop', '-v'), {
+    code: 1,
+    stderr: /no copy named shop, so nothing is removed(?!.*compose)/,
+  })
   t.match(await ann.swarmctl('down', '-p', 'staging'), { code: 0 })
   t.same([store.list('service').map(({ spec }) => spec.Name), copyOf(store, 'staging')], [['shop_mail'], aCopy()])
 })

@@ -4,6 +4,7 @@ import { isStandInName } from '../../../api/hooks/step-job.ts'
 import { validKey } from '../../../api/projects/compose-key.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
 import type { MovedIn } from '../../../api/rbac/moved-in.ts'
+import type { StackCopy } from '../../../api/rbac/stack-copy.ts'
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
@@ -18,6 +19,8 @@ export interface ClusterState {
   readonly nodes: readonly NodeJson[]
   readonly volumes: readonly VolumeJson[]
   readonly movedIn: MovedIn
+  /** undefined if the stack is no copy */
+  readonly copy?: StackCopy | undefined
 }
 
 export interface DeployedService {

@@ -12,7 +12,14 @@ import { storedOf } from './layout.ts'
 import { type ExportPlan, hasOwnData, isIdle, isOwnNetwork, valuePlace } from './override.ts'
 
 export function leftBehind(plan: ExportPlan): readonly string[] {
-  return [...new Set([...ofServices(plan), ...ofObjects(plan), ...ofMounts(plan), ...ofOtherData(plan)])]
+  return [
+    ...new Set([...ofCopy(plan), ...ofServices(plan), ...ofObjects(plan), ...ofMounts(plan), ...ofOtherData(plan)]),
+  ]
+}
+
+function ofCopy({ cluster: { copy } }: ExportPlan): readonly string[] {
+  if (!copy || copy.AllowsOutside) return []
+  return [`the closure of this copy: under Compose, its containers reach the outside with the data of ${copy.Source}`]
 }
 
 function ofServices({ project, cluster, layout }: ExportPlan): readonly string[] {

@@ -4,6 +4,7 @@ import { asksForKeptHostname, hasFreeHostname } from '../../../api/projects/may-
 import type { NodeJson, ServiceJson, TaskJson } from '../../../api/responses/docker-json.ts'
 import { type ApiClient, orUndefined } from '../../docker/client.ts'
 import { readMovedIn } from '../../docker/moved-in.ts'
+import { readCopy } from '../../docker/stack-copy.ts'
 import { CliError } from '../../line/cli-error.ts'
 import { clusterVolumes } from '../up/deployed-project.ts'
 import { type ClusterState, deployedService } from './cluster-state.ts'
@@ -26,12 +27,13 @@ export async function announceExport(client: ApiClient, stack: string): Promise<
 export async function readCluster(client: ApiClient, stack: string): Promise<ClusterState> {
   // The nodes then store the last changes of mounted files, which may create a volume.
   await client.text('GET', `/swarmd/stacks/${encodeURIComponent(stack)}/written-files`)
-  const [volumes, movedIn, nodes] = await Promise.all([
+  const [volumes, movedIn, copy, nodes] = await Promise.all([
     clusterVolumes(client, true),
     readMovedIn(client, stack),
+    readCopy(client, stack),
     client.json<readonly NodeJson[]>('GET', '/nodes'),
   ])
-  return { stack, volumes, movedIn, nodes, ...(await readTasks(client)) }
+  return { stack, volumes, movedIn, copy, nodes, ...(await readTasks(client)) }
 }
 
 export async function readTasks(client: ApiClient): Promise<Pick<ClusterState, 'services' | 'tasks'>> {

@@ -76,7 +76,7 @@ export const downCommand: Command = {
     if (isForced && (await liftOwnGuard(context, stack))) return
     if (flags.on('volumes') && !(await readCopy(await context.client(), stack)))
       throw new CliError(
-        `${stack} is no copy, so nothing is removed: --volumes is only for a stack that --data-from has created. "swarmctl compose down --volumes" deletes the volumes of any project`,
+        `there is no copy named ${stack}, so nothing is removed: --volumes is only for a stack that --data-from has created. Name the copy with -p; "swarmctl status" lists them`,
       )
     const remove = flags.on('volumes') ? removeProjectCopy : removeProject
     await liftingGuard(context, stack, isForced, () => remove(context, stack))
