@@ -20,7 +20,7 @@ import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { copyOf } from '../../src/manager/tasks/stack-copies.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
-import { aCopy } from '../support/a-copy.ts'
+import { anOpenCopy } from '../support/a-copy.ts'
 import { mounting, startBackups } from './support/backup-cluster.ts'
 import { CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { inventory } from './support/volume-cluster.ts'
@@ -30,7 +30,7 @@ const OWN = { [STACK_LABEL]: 'shop' }
 
 /** Makes "shop" a copy of "live". */
 function mark({ cluster }: ReleasedStack, fill: Partial<CopyFill> = {}): Promise<number> {
-  return cluster.write(storingCopy(cluster.store, 'shop', aCopy(fill, 'live'), 'mark', 0))
+  return cluster.write(storingCopy(cluster.store, 'shop', anOpenCopy(fill, 'live'), 'mark', 0))
 }
 
 const promote = (shop: ReleasedStack): Promise<void> => shop.request((context) => promoteCopy(context, 'shop'))

@@ -186,6 +186,7 @@ export const WRITTEN: readonly Setting[] = [
   own('io.swarmctl.network.vni', ['network'], 'the network’s VXLAN id'),
   own('io.swarmctl.network.gateway', ['network'], 'whether containers have their default route on the network'),
   own('io.swarmctl.dns', ['endpoint'], 'the container’s own name servers'),
+  own('io.swarmctl.copy-task', ['endpoint'], 'the task of a copy of a stack, which only its records can open'),
   own('io.swarmctl.others', ['endpoint'], 'which other kind of network the container is on'),
   own('io.swarmctl.replies', ['endpoint'], 'that swarmd routes the replies to the ingress network'),
   own('io.swarmctl.siblings', ['endpoint'], 'how many cluster networks the container joins when it starts'),

@@ -187,9 +187,8 @@ t.test('a full disk starts no service, and the same command succeeds when there 
   const user = checkout(t, { DB_NODE: 'n1', WEB_NODE: 'n2' })
   const before = [...customer.confirmed]
   await shell(n2, `mkdir -p ${full}; mount -t tmpfs -o size=${Math.ceil(MIB * 0.9)}m tmpfs ${full}`)
-  const failed = await customer
-    .whileOrdering(() => user.attempt('swarmctl up -p full --data-from shop'))
-    .finally(() => shell(n2, `umount -l ${full}`))
+  const failed = await customer.whileOrdering(() => user.attempt('swarmctl up -p full --data-from shop'))
+  await shell(n2, `umount -l ${full}`)
   t.comment(failed.stdout + failed.stderr)
   t.match(failed, { code: 1, stderr: /space|room/ })
   t.notMatch(await user.type('swarmctl service ls'), 'full_')
