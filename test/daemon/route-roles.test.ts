@@ -137,6 +137,8 @@ const OPEN: Readonly<Record<string, Open>> = {
     namesStack: true,
     status: 409,
   },
+  'GET /swarmd/stacks/{id}/copy': { to: EVERYBODY, id: 'STACK', absent: 200 },
+  'POST /swarmd/stacks/{id}/copy': { to: DEPLOYERS, id: 'STACK', body: () => ({}), status: 400, absent: 400 },
   'DELETE /swarmd/stacks/{id}/copy': { to: DEPLOYERS, id: 'STACK', namesStack: true, status: 409 },
   'GET /swarmd/stacks/{id}/moved-in': { to: EVERYBODY, id: 'STACK', absent: 200 },
   'GET /swarmd/stacks/{id}/written-files': { to: DEPLOYERS, id: 'STACK', absent: 200 },

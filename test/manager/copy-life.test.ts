@@ -20,7 +20,7 @@ import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import type { Transaction } from '../../src/manager/store/types.ts'
 import { copyOf } from '../../src/manager/tasks/stack-copies.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
-import { anOpenCopy } from '../support/a-copy.ts'
+import { aCopy } from '../support/a-copy.ts'
 import { mounting, startBackups } from './support/backup-cluster.ts'
 import { CALLER, ReleasedStack, shopJob, shopService } from './support/released-stack.ts'
 import { inventory } from './support/volume-cluster.ts'
@@ -29,8 +29,8 @@ const HOUR_MS = 3_600_000
 const OWN = { [STACK_LABEL]: 'shop' }
 
 /** Makes "shop" a copy of "live". */
-function mark({ cluster }: ReleasedStack, fill: Partial<CopyFill> = {}): Promise<number> {
-  return cluster.write(storingCopy(cluster.store, 'shop', anOpenCopy(fill, 'live'), 'mark', 0))
+function mark({ cluster }: ReleasedStack, fill: Partial<CopyFill> = {}, AllowsOutside = true): Promise<number> {
+  return cluster.write(storingCopy(cluster.store, 'shop', { ...aCopy(fill, 'live'), AllowsOutside }, 'mark', 0))
 }
 
 const promote = (shop: ReleasedStack): Promise<void> => shop.request((context) => promoteCopy(context, 'shop'))
@@ -102,7 +102,7 @@ async function ended(
   const shop = await ReleasedStack.start(t)
   const { cluster } = shop
   const { store } = cluster
-  await mark(shop, fill)
+  await mark(shop, fill, false)
   for (const [nodeId, Name, over] of records) {
     const given = {
       spec: { Name, Labels: OWN },

@@ -3,6 +3,7 @@
 
 import t, { type Test } from 'tap'
 import { writtenVolumeMount } from '../../src/api/mounts/written-volume.ts'
+import type { ComposeFolder } from '../../src/api/rbac/moved-in.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
 import type { DataFromJson, DataFromRequest } from '../../src/api/rbac/stack-copy.ts'
 import type { MountSpec, ServiceSpec } from '../../src/api/spec.ts'
@@ -13,6 +14,7 @@ import { fillCopy } from '../../src/manager/control/copies/data-from.ts'
 import { deployRelease } from '../../src/manager/control/stacks/store-release.ts'
 import { storingCopy } from '../../src/manager/store/stack-record.ts'
 import { copyOf } from '../../src/manager/tasks/stack-copies.ts'
+import { storingMovedIn } from '../../src/manager/volumes/records/compose-folder-edits.ts'
 import { aCopy } from '../support/a-copy.ts'
 import { CALLER, shopJob } from './support/released-stack.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
@@ -114,6 +116,34 @@ t.test(
     t.same([r.marks('n3', 'staging_data'), r.marks('n3', kept?.spec.Name ?? ''), runs()], ['a@n1', 'a@n1 test@n3', 1])
   },
 )
+
+t.test('a migration that has completed runs again on replaced data, and only then', async (t) => {
+  const { r, c, fill, deploy, release } = await start(t)
+  const migration = service('staging', 'migrate', [])
+  const TaskTemplate = { ContainerSpec: { Image: 'exit-500' }, RestartPolicy: { Condition: 'none' } } as const
+  const waits = { 'io.swarmctl.depends-on': 'staging_migrate:completed' }
+  const specs = [
+    { ...migration, TaskTemplate },
+    ...STAGING.map((one) => ({ ...one, Labels: { ...one.Labels, ...waits } })),
+  ]
+  const runs: number[] = []
+  for (const Replace of [false, false, true, false]) {
+    await fill({ ...LATEST, Replace })
+    await deploy(specs)
+    await r.settle()
+    runs.push(c.store.list('task').filter(({ serviceName }) => serviceName === 'staging_migrate').length)
+  }
+  t.same(runs, [1, 1, 2, 2])
+  t.match(release(), { state: 'live' })
+})
+
+t.test('a source without the service is asked for the folder that it has kept from Compose', async (t) => {
+  const { c, fill } = await start(t, [service('shop', 'web', [])])
+  const folder = { Name: './data', Path: '/srv/shop/data', RealPath: '/srv/shop/data', IsInVolume: false, IsFile: false } as ComposeFolder
+  await c.write(storingMovedIn(c.store, 'shop', { Folders: [folder] }, 'record', 0))
+  const Services = [service('staging', 'db', [volume('staging', 'dir-data')])]
+  await t.rejects(fill({ Services, DryRun: true }), /no node has \/srv\/shop\/data/)
+})
 
 t.test('after a failed fill no task of the copy starts, and the same request fills it', async (t) => {
   const { r, c, fill, deploy, state, release } = await start(t)

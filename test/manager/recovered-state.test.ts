@@ -264,10 +264,10 @@ t.test(
   async (t) => {
     const before = await original()
     const Labels = { [STACK_LABEL]: 'staging' }
-    await before.write(storingCopy(before.store, 'staging', aCopy(), 'mark', 0))
     await before.create('db', spec([DATA], 1, Labels))
     await before.untilRunning('db', 1)
     await report(before, 'n1', {})
+    await before.write(storingCopy(before.store, 'staging', aCopy(), 'mark', 0))
     const c = await recover(before)
     t.same([c.store.list('service'), c.store.list('volume')], [[], []])
     t.match(c.store.byName('stack', 'staging')?.copy, {

@@ -35,8 +35,8 @@ export interface ReleaseStep {
   readonly state: 'waiting' | 'applied' | 'done' | 'failed'
   /** The service's `pre_start` steps run before it gets its spec. */
   readonly runsPreStart?: true
-  /** The step starts the tasks again that have ended for good: all of them, or only those that have failed. */
-  readonly startsAgain?: 'ended' | 'failed'
+  /** The step starts the tasks again that have ended for good: all of them, only those that have failed, or a migration whose data was replaced. */
+  readonly startsAgain?: 'ended' | 'failed' | 'migration'
   /**
    * The id of the job that runs the most recently started `pre_start` step. It is stored so that this step does not run again, even if
    * somebody removes the job.

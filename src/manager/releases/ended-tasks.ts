@@ -19,17 +19,19 @@ const MAX_STARTED = 100
 
 /**
  * The last task of each slot in which nothing runs or will run, even after the service gets `spec`. Jobs and migrations have rules of their
- * own, so that one that has completed does not run twice. Neither does other one-shot work.
+ * own, so that one that has completed does not run twice on the same data. Neither does other one-shot work.
  */
 export function endedTasks(view: StoreView, service: Service, spec: ServiceSpec, which: EndedTasks): readonly Task[] {
-  if (service.jobStatus || isMigration(view, service)) return []
+  if (service.jobStatus || isMigration(view, service) !== (which === 'migration')) return []
   const slots = slotsOf(view.tasksOfService(service.id), isGlobal(service.spec))
   const versions = [service, { ...service, spec, specVersion: service.specVersion + 1 }].map(
     (one) => new DirtyTasks(one),
   )
   const ended = slots
     .flatMap((slot) => (slot.live.length === 0 ? currentTasks(service, slot) : []))
-    .filter((task) => !hasSucceeded(task) || (which === 'ended' && !looksLikeOneShot(service, task)))
+    .filter(
+      (task) => which === 'migration' || !hasSucceeded(task) || (which === 'ended' && !looksLikeOneShot(service, task)),
+    )
     .filter((task) => !versions.some((dirty) => dirty.has(task, view.get('node', task.nodeId))))
   if (isGlobal(service.spec)) return ended.filter((task) => hasPlace(view, task, spec)).slice(0, MAX_STARTED)
   const missing = replicas(spec) - slots.filter(({ tasks }) => tasks.some(isLive)).length

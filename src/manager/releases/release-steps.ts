@@ -68,7 +68,8 @@ export function plannedSteps(
   const isUnfinished = newest?.state === 'failed' || newest?.steps.some(({ state }) => state === 'waiting')
   const withStarts = (one: ReleaseStep, at: number): ReleaseStep => {
     const service = services.get(one.service)
-    const which = startsEnded ? 'ended' : service && isRetried(service) && 'failed'
+    const lacksRun = hasOtherData && service !== undefined && isMigration(view, service)
+    const which = lacksRun ? 'migration' : startsEnded ? 'ended' : service && isRetried(service) && 'failed'
     // An update would run a job again, so the request itself starts a stopped one.
     if (service?.stopped && !service.jobStatus)
       return { ...one, ...step(one.service, 'update'), startsAgain: which || 'failed' }

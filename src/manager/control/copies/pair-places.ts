@@ -4,8 +4,10 @@ import { isWithin, overlaps } from '../../../api/mounts/bind-sources.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { writtenVolumeMount } from '../../../api/mounts/written-volume.ts'
 import type { Service } from '../../../api/objects.ts'
+import { fileVolume, folderVolume } from '../../../api/volumes/project-names.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import type { StoreView } from '../../store/types.ts'
+import { composeFolders } from '../../tasks/compose-folders.ts'
 import { isGlobal, serviceKind } from '../../tasks/service-settings.ts'
 import { newest } from '../../tasks/slots.ts'
 import { type DataPlace, placesOf, slotsOf } from './data-places.ts'
@@ -110,13 +112,17 @@ function originOf(view: StoreView, names: StackNames, place: DataPlace): Origin 
   return { name, subpath, isCopyable, nodeId: holder?.nodeId ?? '' }
 }
 
-/** Without the source's service, a claim tells where a volume was mounted. Otherwise only the names of the two stacks differ. */
+/** Without the source's service, a claim tells where a volume was mounted. Otherwise the copy's volume is named like the source's data. */
 function ofRemoved(view: StoreView, names: StackNames, place: DataPlace): DataPlace | undefined {
   const serviceName = partnerName(names, place.service)
   const claimed = view
     .volumesOfSlot(serviceName, place.slot)
     .find(({ slots }) => slots.some(({ service, target }) => service === serviceName && target === place.target))
   if (claimed) return { ...place, name: claimed.spec.Name, isCopyable: claimed.storage === 'plain' }
+  const kept = composeFolders(view, names.source).find(
+    ({ Name, IsFile }) => place.name === `${names.stack}_${IsFile ? fileVolume(Name) : folderVolume(Name)}`,
+  )
+  if (kept) return { ...place, name: kept.Path, ...(kept.IsFile && { subpath: '' }) }
   const isScoped = place.name.startsWith(`${names.stack}_`)
   return isScoped ? { ...place, name: names.source + place.name.slice(names.stack.length) } : undefined
 }
