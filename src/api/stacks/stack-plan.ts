@@ -90,7 +90,7 @@ export interface WantedStack {
   readonly Prune: boolean
   /** as `DeployRequest.StartEnded` */
   readonly StartEnded?: boolean
-  /** The bind sources that stay in Compose's folders. Their tasks run on one node, so the plan does not miss them on others. */
+  /** The bind sources that stay in Compose's folders, or that a copy's fill creates. The plan does not miss them on other nodes. */
   readonly Folders?: readonly string[]
 }
 

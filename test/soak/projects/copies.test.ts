@@ -12,7 +12,7 @@ import { Cluster } from '../../e2e/support/cluster.ts'
 import { ComposeInstallation, WITHOUT_COMPOSE } from '../../e2e/support/compose-installation.ts'
 import { namedLab } from '../../e2e/support/named-lab.ts'
 import { LAB_NAME } from '../../e2e/support/shared-lab.ts'
-import { shell } from '../../e2e/support/volume-lab.ts'
+import { shell, useXfs } from '../../e2e/support/volume-lab.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 import { startAppendOnlyStore } from '../../support/backup-stores.ts'
 import { blocksOf } from '../support/guide-reader.ts'
@@ -31,8 +31,10 @@ t.setTimeout(3_600_000)
 // A path inside a volume needs Docker Engine 26.
 const engines = { n1: 'trixie' } as const
 const lab = await namedLab(t, LAB_NAME, { managers: 3, workers: 0, images: 'compose', engines })
-await lab.loadImages('https')
 const [n1, n2] = lab.hosts as [LabHost, LabHost]
+// The database's node takes reflink clones, and must stay paused until the other node is too.
+await useXfs(n2)
+for (const images of ['compose', 'https'] as const) await lab.loadImages(images)
 const cluster = await Cluster.form(lab)
 await cluster.swarmctl(n1, 'swarm', 'update', '--label-add', `io.swarmctl.http.image=${PROXY_IMAGE}`)
 const store = await startAppendOnlyStore(lab, join(n1.paths.dir, 'store'))

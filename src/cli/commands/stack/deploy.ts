@@ -1,6 +1,7 @@
 // `stack deploy` and `stack plan`. All errors in the files are found before the first change. A deployment is a release, which the
 // leader applies. To a Docker Engine, and for a stack that is too large for a release, swarmctl sends Docker's requests one by one.
 
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import { NODE_LOCAL_DRIVERS } from '../../../api/networks/node-local-network.ts'
 import { withImageVolumesOf } from '../../../api/projects/left-project-volumes.ts'
 import { isRunService } from '../../../api/projects/run-service.ts'
@@ -104,7 +105,9 @@ export async function deployStack(context: Context, flags: Flags, operands: read
   const copy = prepared.site && (await planCopy(context, prepared.site, specsOf(prepared.desired)))
   refuseAll(await leftVolumeTexts(client, prepared, flags.list('leave-volume')))
   if (copy) context.stdout.write(context.pasteable(copy.text))
-  await withLastWarnings(context, (last) => deployPrepared(context, flags, prepared, { ...asked, last }, { copy }))
+  const folders = copy?.pairs.map(({ To }) => To).filter(isFolder) ?? []
+  const final = folders.length > 0 ? await replanned(client, prepared, { ...prepared.desired, folders }) : prepared
+  await withLastWarnings(context, (last) => deployPrepared(context, flags, final, { ...asked, last }, { copy }))
 }
 
 export async function deployPrepared(
