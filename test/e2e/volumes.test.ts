@@ -339,6 +339,7 @@ t.test('up --data-from starts a copy on the data that a project has on another n
   })
   const exec = (project: string, script: string): Promise<string> =>
     user.type(`swarmctl exec ${project}_db -- sh -c '${script}' </dev/null`)
+  for (const node of ['n1', 'n3']) await lab.swarmctl(`node update --availability active ${node}`)
   await user.type('NODE=n1 swarmctl up')
   await exec('origin', 'echo live >/data/row')
   t.match(

@@ -139,7 +139,13 @@ t.test('a migration that has completed runs again on replaced data, and only the
 
 t.test('a source without the service is asked for the folder that it has kept from Compose', async (t) => {
   const { c, fill } = await start(t, [service('shop', 'web', [])])
-  const folder = { Name: './data', Path: '/srv/shop/data', RealPath: '/srv/shop/data', IsInVolume: false, IsFile: false } as ComposeFolder
+  const folder = {
+    Name: './data',
+    Path: '/srv/shop/data',
+    RealPath: '/srv/shop/data',
+    IsInVolume: false,
+    IsFile: false,
+  } as ComposeFolder
   await c.write(storingMovedIn(c.store, 'shop', { Folders: [folder] }, 'record', 0))
   const Services = [service('staging', 'db', [volume('staging', 'dir-data')])]
   await t.rejects(fill({ Services, DryRun: true }), /no node has \/srv\/shop\/data/)
