@@ -30,7 +30,7 @@ import { routedObjects } from '../../http/route-objects.ts'
 import { shownActions } from '../../rbac/authorize-plan.ts'
 import { checkInWhole, readingView, wholeView } from '../../rbac/scoped-view.ts'
 import { containerOptionsProblem } from '../../specs/container-options.ts'
-import { checkCopyMounts } from '../../specs/copy-mounts.ts'
+import { checkCopyMounts, checkMountsIfCopy } from '../../specs/copy-mounts.ts'
 import { checkCopyNetworks } from '../../specs/copy-network-checks.ts'
 import { baseName } from '../../specs/payload-versions.ts'
 import { requireServiceLabelLevels } from '../../specs/required-level.ts'
@@ -112,6 +112,7 @@ export function planStackDeployment(view: StoreView, stack: string, wanted: Want
     checkClaims(all, stack, wanted)
     const [copy, specs] = [copyOf(all, stack), wanted.Services.map(({ Spec }) => Spec)]
     if (copy) checkCopyMounts(all, stack, copy, specs)
+    else for (const spec of specs) checkMountsIfCopy(all, spec)
     const nodeLocal = wanted.Networks.flatMap(({ Name, Driver }) => (Driver && Driver !== 'overlay' ? Name : []))
     checkCopyNetworks(all, stack, copy, specs, nodeLocal)
   })
