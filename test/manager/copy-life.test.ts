@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import type { Volume } from '../../src/api/objects.ts'
 import type { Rights } from '../../src/api/rbac/rights.ts'
-import type { CopyFill } from '../../src/api/rbac/stack-copy.ts'
+import type { CopyFill, DataPair } from '../../src/api/rbac/stack-copy.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import type { FoundVolume, Inventory, VolumeCommand } from '../../src/api/volumes/commands.ts'
 import { COPIES_LABEL, KEPT_LABEL } from '../../src/api/volumes/labels.ts'
@@ -208,6 +208,15 @@ t.test('a volume counts as removed only when its replicas are deleted', async (t
   const { failing, sent, remove } = await ended(t, [['n1', 'shop_data', { copies: [REPLICA] }]])
   failing.add('n2')
   t.same([(await remove()).Failed, sent], [[], ['n1 remove shop_data', 'n2 drop']])
+})
+
+t.test('the removal deletes a replica that was set aside after its volume had gone', async (t) => {
+  const kept = (name: string) =>
+    ['n2', `${name}.lost-copy`, { spec: { Name: `${name}.lost-copy`, Labels: { [KEPT_LABEL]: name } } }] as const
+  const Pairs = [{ To: 'shop_data' } as DataPair]
+  const { sent, remove } = await ended(t, [kept('shop_data'), kept('live_data')], { Pairs })
+  await remove()
+  t.same(sent, ['n2 remove shop_data.lost-copy'])
 })
 
 t.test("a deployer changes only a copy's mark, and lets its data out only if he sees the source", async (t) => {

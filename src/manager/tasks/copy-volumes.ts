@@ -32,5 +32,8 @@ function creatorOf(view: StoreView, { spec: { Labels } }: Volume): string | unde
   const original = Labels[KEPT_LABEL]
   if (Labels[STACK_LABEL] !== undefined || original === undefined) return Labels[STACK_LABEL]
   const [stack, ...others] = new Set(view.volumesNamed(original).map(({ spec }) => spec.Labels[STACK_LABEL]))
+  // A node may set a replica aside just while the removal of the copy deletes its volume.
+  if (view.volumesNamed(original).length === 0)
+    return view.list('stack').find(({ copy }) => copy?.Fill.Pairs.some(({ To }) => To === original))?.name
   return others.length === 0 ? stack : undefined
 }
