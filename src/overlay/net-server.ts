@@ -203,6 +203,10 @@ function controlMethods({
       return nothing
     },
     Records: () => dataPlane.records(),
+    Received: async ({ networkIds }) => {
+      for (const id of networkIds) await dataPlane.received(id)
+      return nothing
+    },
     Watch: async ({ serial }, signal) => {
       await dataPlane.reports.changedSince(serial, AbortSignal.any([signal, dataPlane.after(WATCH_MS)]))
       return dataPlane.reports.posted

@@ -272,20 +272,23 @@ export class NodeDataPlane {
   }
 
   /**
-   * Waits until the kernel has this network.
+   * Waits until the data plane works and has the record of this network.
    * @throws {CodedError} NETWORK_UNKNOWN after some seconds; DATA_PLANE_FAILED with the reason if the kernel refuses the state
    */
-  async network(networkId: string): Promise<void> {
-    const { clock } = this.#options
+  async received(networkId: string): Promise<void> {
     const known = (): boolean =>
       this.#kernel !== undefined && (networkId === EGRESS_NETWORK_ID || this.state.networks.has(networkId))
-    if (!(await poll(clock, { everyMs: 50, withinMs: NETWORK_TIMEOUT_MS }, known))) {
-      if (this.#report.failure !== '') throw this.#unusableError()
-      throw new CodedError(
-        'NETWORK_UNKNOWN',
-        `this node has not received network ${networkId} from the managers yet, or it was removed`,
-      )
-    }
+    if (await poll(this.#options.clock, { everyMs: 50, withinMs: NETWORK_TIMEOUT_MS }, known)) return
+    if (this.#report.failure !== '') throw this.#unusableError()
+    throw new CodedError(
+      'NETWORK_UNKNOWN',
+      `this node has not received network ${networkId} from the managers yet, or it was removed`,
+    )
+  }
+
+  /** Waits until the kernel has this network. @throws {CodedError} as `received` */
+  async network(networkId: string): Promise<void> {
+    await this.received(networkId)
     if (networkId === EGRESS_NETWORK_ID && this.#hasOldConfig) await this.#queue.take(undefined)
     await this.#queue.settled()
   }

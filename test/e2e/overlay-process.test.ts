@@ -3,16 +3,22 @@
  * processes are killed or replaced.
  */
 import { spawn } from 'node:child_process'
-import { existsSync, openSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { Lab } from '../../lab/lab.ts'
 import { defaultLabDir, projectRoot } from '../../lab/layout.ts'
 import type { DataPlaneRecord } from '../../src/api/networks/data-plane.ts'
+import type { Network } from '../../src/api/objects.ts'
+import { silentLog } from '../../src/lib/log.ts'
+import { SystemClock } from '../../src/lib/time/clock.ts'
 import { callControl } from '../../src/overlay/control/control-client.ts'
+import { NetClient } from '../../src/overlay/control/net-client.ts'
 import type { DesiredChange } from '../../src/overlay/records/desired-state.ts'
 import { NETWORK_ID_KEY } from '../../src/overlay/records/driver-options.ts'
+import { DockerExecutor } from '../../src/worker/docker/docker-executor.ts'
 import { quickTest, soakTest } from '../support/soak.ts'
+import { META, makeResolvedTask, makeTask } from '../worker/task-factory.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
 import { waitFor } from './support/wait-for.ts'
 
@@ -190,6 +196,48 @@ quickTest('networks that are not the cluster’s, or unknown to this node, are r
   const ghost = await host.docker(['run', '--rm', '--network', 'ghost', '--ip', '10.0.9.5', 'busybox', 'true'])
   t.match(ghost.stderr, 'this node has not received network unknown0 from the managers yet')
   await docker('network', 'rm', 'ghost')
+})
+
+soakTest('a task on a network that has not arrived yet does not fail, and starts once it is there', async (t) => {
+  const [clock, log, never] = [new SystemClock(), silentLog, new AbortController().signal]
+  const { build } = await version()
+  const idle = async (): Promise<void> => {}
+  const net = { socketPath: control, stateDirectory: stateDir, program, start: idle, remove: idle, clock, log }
+  const dataPlane = new NetClient({ ...net, build: async () => build })
+  // The executor would mount a tmpfs on any other folder, which the host's mount namespace does not see.
+  const execRoot = mkdtempSync('/dev/shm/tasks-')
+  t.teardown(() => rmSync(execRoot, { recursive: true }))
+  const executor = new DockerExecutor({
+    nodeId: 'node1',
+    engine: host.paths.engineSocket,
+    execRoot,
+    dataPlane,
+    clock,
+    log,
+  })
+  t.teardown(() => dataPlane.close())
+  const subnets = [{ subnet: '10.0.8.0/24', gateway: '10.0.8.1', ipRange: '' }]
+  const late: Network = {
+    kind: 'network',
+    id: 'late0',
+    meta: META,
+    spec: { Name: 'late', Internal: true },
+    allocated: { vni: 4099, subnets },
+  }
+  const spec = { ContainerSpec: { Image: 'busybox', Command: ['sleep', '600'] } }
+  const attachments = [{ networkId: late.id, addresses: ['10.0.8.5/24'], aliases: [] }]
+  const task = { ...makeTask({ id: 'late', spec, serviceLabels: { 'io.swarmctl.pull-policy': 'never' } }), attachments }
+  const resolved = { ...makeResolvedTask(task), networks: new Map([[late.id, late]]) }
+  const begin = async () => executor.start(await executor.prepare(resolved, never))
+
+  await t.rejects(begin(), { code: 'NETWORK_UNKNOWN' }, 'the worker tries again after this code')
+  const record = { ...network, id: late.id, name: 'late', vni: 4099, subnets, ingress: false, internal: true }
+  const set = [{ kind: 'overlay-network', network: record }] as const
+  await callControl(control, 'Apply', { self, revision: ++revision, complete: false, set, removed: [] })
+  const started = await begin()
+  t.equal(started.state, 'running')
+  await executor.remove(started, never)
+  await docker('network', 'rm', 'late')
 })
 
 soakTest('an address can be reused after its container ended, even if the engine did not report that', async (t) => {

@@ -78,6 +78,12 @@ export interface DataPlane {
    */
   facts(): Promise<DataPlaneFacts>
 
+  /**
+   * Waits until the data plane has the records of these networks, so that containers can join them.
+   * @throws {CodedError} NETWORK_UNKNOWN after some seconds; DATA_PLANE_FAILED with the kernel's reason; DATA_PLANE_DOWN
+   */
+  received(networkIds: readonly string[], signal: AbortSignal): Promise<void>
+
   /** The node's current report. If the data plane does not work, `problems` in the report says why. */
   report(): Promise<DataPlaneReport>
 

@@ -32,6 +32,7 @@ export interface ControlCalls {
     readonly answer: object
   }
   readonly Records: { readonly request: object; readonly answer: DesiredChange }
+  readonly Received: { readonly request: { readonly networkIds: readonly string[] }; readonly answer: object }
   /** Answers as soon as the report's serial number differs from `serial`, or after WATCH_MS. */
   readonly Watch: { readonly request: { readonly serial: number }; readonly answer: ReportAnswer }
   readonly Report: { readonly request: object; readonly answer: ReportAnswer }

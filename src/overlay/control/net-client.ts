@@ -105,6 +105,10 @@ export class NetClient implements DataPlane, WitnessControl {
     return (await this.#connect()).facts
   }
 
+  async received(networkIds: readonly string[], signal: AbortSignal): Promise<void> {
+    await callControl(this.#options.socketPath, 'Received', { networkIds }, signal)
+  }
+
   async report(): Promise<DataPlaneReport> {
     try {
       await this.#connect()

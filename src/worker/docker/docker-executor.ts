@@ -219,6 +219,7 @@ export class DockerExecutor implements Executor {
         networks && this.networks.leaseWanted(task.id, networks),
         this.#images.fetch(resolved, signal).finally(() => onWait?.('networks')),
       ])
+      if (networks) await this.networks.untilReceived(networks, signal)
       onWait?.('image')
       // `make` does not get `signal`: an aborted request could still create the container, and the worker would not know of it.
       const pinned = { ...spec, Image: image }

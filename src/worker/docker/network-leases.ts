@@ -28,7 +28,7 @@ import { watchDepartures } from './watch-departures.ts'
 
 export interface NetworkLeasesOptions {
   /** the data plane of this node; undefined: tasks on cluster networks are refused */
-  readonly dataPlane?: Pick<DataPlane, 'facts'>
+  readonly dataPlane?: Pick<DataPlane, 'facts' | 'received'>
   readonly clock: Clock
   readonly log: Log
 }
@@ -66,6 +66,19 @@ export class NetworkLeases {
   /** Creates the networks if necessary, and leases them until `release`. @returns them with the names that they have on the engine */
   async leaseWanted(holder: string, networks: ContainerNetworks): Promise<ContainerNetworks> {
     return withPartNames(networks, await this.#networks.lease(holder, networks.networks))
+  }
+
+  /**
+   * A task can arrive long before its networks have reached the data plane, if the node is busy. The engine would then fail its start, which
+   * ends the task.
+   * @throws {CodedError} TASK_FAILED if the data plane does not work; after other codes, try again
+   */
+  async untilReceived({ networks }: ContainerNetworks, signal: AbortSignal): Promise<void> {
+    const ids = networks.filter(({ driver }) => driver !== undefined).map(({ id }) => id)
+    if (ids.length === 0) return
+    await this.#options.dataPlane?.received(ids, signal).catch((error: unknown) => {
+      throw errorCode(error) === 'DATA_PLANE_FAILED' ? taskFailed(errorMessage(error), error) : error
+    })
   }
 
   /**

@@ -162,6 +162,8 @@ export class SimulatedDataPlane implements DataPlane {
     return { results: [] }
   }
 
+  async received(): Promise<void> {}
+
   async rotateKeys(): Promise<void> {}
 
   async drained({ taskId, quietMs, maxMs, pauseMaxMs = Infinity }: DrainOptions, signal: AbortSignal): Promise<void> {
