@@ -320,12 +320,19 @@ interface EngineNetworkBody {
 /** An engine that can only manage networks. */
 async function networksOn(t: Test, apiVersion: string) {
   const networks = new Map<string, EngineNetworkBody>()
+  /** Docker can keep an empty network until it restarts, after containers have left it in parallel. */
+  const stuck = new Set<string>()
   const answer = async (request: IncomingMessage, response: ServerResponse) => {
     const url = new URL(request.url ?? '/', 'http://engine')
     const name = url.pathname.split('/').pop() ?? ''
     if (name === 'version') {
       response.writeHead(200, { 'content-type': 'application/json' })
       response.end(JSON.stringify({ ApiVersion: apiVersion, MinAPIVersion: '1.24' }))
+      return
+    }
+    if (request.method === 'DELETE' && stuck.has(name)) {
+      response.writeHead(403, { 'content-type': 'application/json' })
+      response.end(JSON.stringify({ message: `network ${name} has active endpoints` }))
       return
     }
     const isThere = networks.has(name)
@@ -360,7 +367,7 @@ async function networksOn(t: Test, apiVersion: string) {
     await clock.advance(60_000)
     await parts.sweep()
   }
-  return { networks, parts, sweepLater }
+  return { networks, stuck, parts, sweepLater }
 }
 
 t.test('the driver of older engines learns how many links a container gets', async (t) => {
@@ -378,7 +385,7 @@ t.test('the driver of older engines learns how many links a container gets', asy
 })
 
 t.test('the part of a network whose block of addresses has changed is created again', async (t) => {
-  const { networks, parts } = await networksOn(t, '1.44')
+  const { networks, stuck, parts } = await networksOn(t, '1.44')
   const block = (octet: number) => ({
     id: 'ingress',
     name: 'ingress',
@@ -390,6 +397,13 @@ t.test('the part of a network whose block of addresses has changed is created ag
     await parts.lease('task', [block(octet)])
     t.match(networks.get('ingress'), { IPAM: { Config: [{ Subnet: `100.64.${octet}.0/23` }] } })
   }
+  stuck.add('ingress')
+  for (const holder of ['first', 'second']) {
+    parts.forget()
+    const names = [...(await parts.lease(holder, [block(6)]))]
+    t.same(names, [['ingress', 'ingress.ingress']], `the ${holder} task gets one beside a part that cannot be removed`)
+  }
+  t.match(networks.get('ingress.ingress'), { IPAM: { Config: [{ Subnet: '100.64.6.0/23' }] } })
 })
 
 t.test('another engine network with the same name stays, and the part gets another name', async (t) => {

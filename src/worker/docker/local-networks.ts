@@ -224,12 +224,14 @@ export class LocalNetworks {
 
   /**
    * Looks for an existing engine network of this cluster network, and returns its name; undefined if there is none. An engine network with
-   * wrong settings is removed.
+   * wrong settings is removed. Docker may refuse that until it restarts, although no container is left; the new one then stands beside it.
    */
   async #there(network: LocalNetwork): Promise<string | undefined> {
     for (const found of await this.#ours(network.id)) {
       if (isSame(network, found)) return found.Name
-      await this.#replace(network, found)
+      await this.#removeUnused(found.Id).catch((error: unknown) => {
+        throw asTaskFailure(error, network)
+      })
     }
     return undefined
   }
@@ -244,12 +246,6 @@ export class LocalNetworks {
     const beside = fallbackPartName(name, id)
     if (await this.#create(network, beside)) return beside
     throw taskFailed(`network with name ${beside} already exists`)
-  }
-
-  async #replace(network: LocalNetwork, { Id }: Docker.NetworkInspectInfo): Promise<void> {
-    await this.#remove(Id).catch((error: unknown) => {
-      throw asTaskFailure(error, network)
-    })
   }
 
   /** Creates the engine network under this name. Returns false if the name is already taken. */

@@ -8,6 +8,7 @@ import { startInHost } from '../../../lab/host-process.ts'
 import { swarmdProgram } from '../../../lab/lab-host.ts'
 import { switchNetns } from '../../../lab/layout.ts'
 import { must } from '../../../lab/run.ts'
+import { NETWORK_ID_KEY } from '../../../src/overlay/records/driver-options.ts'
 import { Cluster } from '../../e2e/support/cluster.ts'
 import { addressesOf, fetchFrom, type Inside, insideOf, pings } from '../../e2e/support/inside.ts'
 import { namedLab } from '../../e2e/support/named-lab.ts'
@@ -175,6 +176,35 @@ for (const [order, boot] of [
     t.pass()
   })
 }
+
+t.test('a node that joins again serves a port beside its former ingress network, which Docker keeps', async (t) => {
+  const { NodeID } = await cluster.swarmState(n2)
+  await cluster.swarmctl(n2, 'swarm', 'leave')
+  await cluster.swarmctl(n1, 'node', 'rm', '--force', NodeID)
+  const token = (await cluster.docker(n1, 'swarm', 'join-token', '-q', 'worker')).trim()
+  await cluster.swarmctl(n2, 'swarm', 'join', '--availability', 'pause', '--token', token, `${n1.address}:2377`)
+
+  // Docker keeps an empty network only by a rare race. A container on it gets the same refusal.
+  const { Id } = await cluster.api<{ Id: string }>(n1, 'GET', '/networks/ingress')
+  const option = `${NETWORK_ID_KEY}=${Id}`
+  const former = `network create -d swarmctl --ipam-driver swarmctl --ipam-opt ${option} -o ${option} --label ${option}`
+  const holder = 'run -d --rm --name holder --network ingress --ip 100.64.200.9 busybox sleep 600'
+  const engine = async (line: string): Promise<boolean> => (await n2.docker(line.split(' '))).code === 0
+  await cluster.waitFor('the driver answers', () => engine(`${former} --subnet 100.64.0.0/11 ingress`), WAIT_MS)
+  await cluster.waitFor('the driver knows the network', () => engine(holder), WAIT_MS)
+  t.notOk(await engine('network rm ingress'))
+
+  await cluster.swarmctl(n1, 'node', 'update', '--availability', 'active', (await cluster.swarmState(n2)).NodeID)
+  await running('life-web', 2)
+  const names = new Set<string>()
+  await cluster.waitFor(
+    'both tasks answer at the port of n2',
+    async () => names.add((await ask(lab, n2.address, PORT)).hostname).size === 2,
+    WAIT_MS,
+  )
+  t.ok(await engine(`network inspect ingress.${Id}`))
+  await engine('rm -f holder')
+})
 
 t.test('two nodes in one network namespace share an overlay, and each published port has one owner', async (t) => {
   const own = join(n2.paths.dir, 'second')
