@@ -17,7 +17,7 @@ export class RowsService {
   /** Starts the service on `host`, from where it may move to any worker. @param labels of the volume, without `io.swarmctl.` */
   async create(host: LabHost, ...labels: readonly string[]): Promise<this> {
     const { name } = this
-    const mount = [`src=${name},dst=/data`, ...labels.map((label) => `volume-label=io.swarmctl.${label}`)].join(',')
+    const mount = this.mount(...labels)
     const pin = `node.hostname==${host.name}`
     await this.#lab.swarmctl(
       `service create --quiet --name ${name} ${QUICK} --constraint node.role==worker --constraint ${pin} --mount ${mount} busybox`,
@@ -26,6 +26,11 @@ export class RowsService {
     await this.#lab.swarmctl(`service update --detach --constraint-rm ${pin} ${name}`)
     await this.#lab.runningOn(name, host)
     return this
+  }
+
+  /** The value of `--mount`, with labels of the volume that lack their prefix. */
+  mount(...labels: readonly string[]): string {
+    return [`src=${this.name},dst=/data`, ...labels.map((label) => `volume-label=io.swarmctl.${label}`)].join(',')
   }
 
   /** Writes beside the running task, because an exec fails while a copy pauses the container. */

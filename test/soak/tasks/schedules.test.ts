@@ -74,6 +74,11 @@ t.test('each due time starts one container, although the leader dies around it',
   await cluster.reset('tick')
 })
 
+/** On a busy machine, `job run` also says what its task waits for. */
+function withoutWaits<Result extends { readonly stderr: string }>(result: Result): Result {
+  return { ...result, stderr: result.stderr.replace(/^run \d+ waits: .*\n/gm, '') }
+}
+
 t.test('job run prints each line once through an election, and has the exit code', { timeout: 600_000 }, async (t) => {
   const script = 'for i in $(seq 12); do echo line $i; sleep 1; done; echo broken >&2; exit 7'
   await cluster.swarmctl(
@@ -90,9 +95,17 @@ t.test('job run prints each line once through an election, and has the exit code
   await waitFor('it prints', async () => /line 2/.test((await n1.swarmctl(['job', 'logs', 'report'])).stdout), WAIT_MS)
   await replaceLeader(leader)
   const stdout = Array.from({ length: 12 }, (_, at) => `line ${at + 1}\n`).join('')
-  t.has(await ran, { code: 7, stdout, stderr: 'broken\nrun 1 of report failed: task: non-zero exit (7)\n' })
+  t.has(withoutWaits(await ran), {
+    code: 7,
+    stdout,
+    stderr: 'broken\nrun 1 of report failed: task: non-zero exit (7)\n',
+  })
   await cluster.swarmctl(n1, 'service', 'update', '--no-resolve-image', '--args', 'echo mended', 'report')
-  t.has(await n1.swarmctl(['job', 'run', 'report']), { code: 0, stdout: 'mended\n', stderr: '' })
+  t.has(withoutWaits(await n1.swarmctl(['job', 'run', 'report'], { timeoutMs: WAIT_MS })), {
+    code: 0,
+    stdout: 'mended\n',
+    stderr: '',
+  })
   t.equal(await cluster.swarmctl(n1, 'job', 'logs', 'report', '1'), stdout, 'the earlier run keeps its log')
   await cluster.reset('report')
 })

@@ -172,23 +172,21 @@ t.test(
   'a file that outgrows the pause is predicted and raises an alarm, and its old copy does not take over',
   async (t) => {
     t.setTimeout(900_000)
-    const labels = ['copies=1', 'copy-every=1s', 'copy-max-pause=1s', 'copy-max-age=10s', 'volumes.wait=1s']
-    const db = await new RowsService(lab, 'grown').create(n2, ...labels)
+    // The limit comes only with the large file, so that a busy machine cannot fail a copy before it.
+    const labels = ['copies=1', 'copy-every=1s', 'copy-max-age=10s', 'volumes.wait=1s']
+    const db = await new RowsService(lab, 'grown').create(n2, ...labels, 'copy-max-pause=1h')
     await lab.volume('grown', ({ Copies }) => Copies.length > 0)
-    // The file appears whole, because a copy that failed while it was smaller would not be predicted.
     const data = volumeDirectory(n2, 'grown')
-    await shell(n2, `head -c 2500M /dev/zero | tr '\\0' x >${data}/../big; mv ${data}/../big ${data}`)
-    const grow = 'while :; do echo >>/data/big; usleep 100000; done'
-    await lab.until(
-      'the file grows',
-      async () => (await n1.swarmctl(['exec', '-d', 'grown.1', '--', 'sh', '-c', grow])).code === 0,
-    )
-    const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 1s'))
+    await shell(n2, `head -c 250M /dev/zero | tr '\\0' x >${data}/../big; mv ${data}/../big ${data}`)
+    const grow = "sh -c 'while :; do echo >>/data/big; usleep 100000; done'"
+    const mount = db.mount(...labels, 'copy-max-pause=100ms')
+    await lab.swarmctl(`service update --quiet --no-resolve-image --mount-add ${mount} grown --args`, grow)
+    const failed = await lab.volume('grown', ({ Problem }) => Problem?.Message.includes('pause of more than 0.1s'))
     const check = await lab.until('the copy is outdated', async () => {
       const result = await n1.swarmctl(['volume', 'check'])
       return result.stderr.includes('would not take over by itself') && result
     })
-    t.match(check, { code: 1, stdout: /n2\/grown +\d+(\.\d)?s +1s/, stderr: /will probably need a longer pause/ })
+    t.match(check, { code: 1, stdout: /n2\/grown +\d+(\.\d)?s +0\.1s/, stderr: /will probably need a longer pause/ })
     t.equal((await lab.volume('grown')).Problem?.At, failed.Problem?.At, 'no further attempt has paused the service')
     await n2.powerOff()
     await db.waitsFor(/no copy of \S+ takes over by itself: the copy is older than io.swarmctl.copy-max-age allows/)
