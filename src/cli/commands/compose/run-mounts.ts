@@ -68,8 +68,8 @@ function localPath({ environment: { HOME } }: Context, source: string): string {
 }
 
 /**
- * Decides where the command finds what it asks for. A folder that counts as data means its volume, because the folder itself is outdated.
- * Any other path ties the command to this machine.
+ * Decides where the command finds what it asks for. A folder that counts as data means the volume or node's folder that has that data
+ * now. Any other path ties the command to this machine.
  * @throws {CliError} if the cluster cannot give it that
  */
 export function addedMounts(context: Context, planned: PlannedProject, asked: readonly MountSpec[]): AddedMounts {
