@@ -2,7 +2,9 @@
 
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
-import { createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
@@ -337,4 +339,52 @@ quickTest('a task gets a path that strict servers take, and over h2c its own sch
   await serve({ web: routed('a.test'), h2c: routed('b.test', { protocol: 'h2c' }) })
   t.equal((await seen('https://a.test/a|b^%2F[c]?d|e')).url, '/a%7Cb%5E%2F%5Bc%5D?d|e')
   t.has(await ask('https://b.test'), { body: 'http b.test' })
+})
+
+/** Sends bytes that Node's client would change. @returns the body of the answer, as it has arrived */
+async function bodyAfter(request: string): Promise<string | undefined> {
+  const socket = connect(80, '127.0.0.1')
+  socket.write(request)
+  return (await text(socket)).split('\r\n\r\n')[1]
+}
+
+/** Over HTTP/2, with a body only if it is given, and never with a length. */
+async function overHttp2(method: string, body?: string): Promise<string> {
+  const session = connectHttp2('http://127.0.0.1')
+  const stream = session.request({ ':method': method, ':authority': 'a.test' }, { endStream: body === undefined })
+  if (body !== undefined) stream.end(body)
+  return text(stream).finally(() => session.close())
+}
+
+quickTest('a task gets the length of an empty POST', async (t) => {
+  await serve({ web: routed('http://a.test') })
+  const framing = (answer = ''): unknown => {
+    const { headers, body } = JSON.parse(answer) as Received
+    return [headers['content-length']?.[0], body]
+  }
+  t.same(framing(await bodyAfter('POST / HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n')), ['0', ''])
+  for (const method of ['POST', 'PUT', 'PATCH']) t.same(framing(await overHttp2(method)), ['0', ''], method)
+  t.same(framing(await overHttp2('POST', 'order')), [undefined, 'order'])
+  t.same(framing(await overHttp2('GET')), [undefined, ''])
+})
+
+// By default, nginx speaks HTTP/1.0 to the server behind it.
+quickTest('a client of HTTP/1.0 may send a body with any method, and gets no chunks', async (t) => {
+  const server = createHttp2Server((_request, response) => void response.write('whole', () => response.end()))
+  await once(server.listen(TASK_PORT, tasks.newAddress('streams')), 'listening')
+  t.teardown(() => void server.close())
+  await serve({ web: routed('http://a.test'), streams: routed('http://b.test', { protocol: 'h2c' }) })
+  for (const method of ['GET', 'DELETE'])
+    t.match(
+      await bodyAfter(`${method} / HTTP/1.0\r\nHost: a.test\r\nContent-Length: 2\r\n\r\nid`),
+      '"body":"id"',
+      method,
+    )
+  t.equal(await bodyAfter('GET / HTTP/1.0\r\nHost: b.test\r\n\r\n'), 'whole')
+})
+
+quickTest("an answer that repeats a request's TE reaches a client of HTTP/2", async (t) => {
+  await tasks.start('mirror', (_request, response) => response.setHeader('te', 'deflate').end('ok'))
+  await serve({ mirror: routed('http://a.test') })
+  t.equal(await overHttp2('GET'), 'ok')
 })

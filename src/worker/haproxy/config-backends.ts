@@ -109,6 +109,9 @@ const H2C_TARGET = 'http-request set-uri http://%[req.fhdr(host)]%[pathq] if { r
 const NO_CLIENT = `http-request set-src ipv4(0.0.0.0)
   http-request set-src-port int(0)`
 
+/** HAProxy would pass an answer from HTTP/2 on in chunks, which HTTP/1.0 does not know. It can undo only chunks that it has received. */
+const OLD_CLIENT = `use-server relay-http1 if ${found('old')}`
+
 /** A filter costs time for every request of its back end, so a transport has a back end for each choice of filters. */
 export function backends(transport: Transport): readonly string[] {
   const { id, isH2c, trust, gate, proxyProtocol } = transport
@@ -130,7 +133,8 @@ export function backends(transport: Transport): readonly string[] {
   http-response set-timeout server ${FOREVER} if ${found('timeout')}
   ${FROM_RELAY}
   ${gate && !proxyProtocol ? NO_CLIENT : ''}
-  ${trust ? otherVersion(transport) : ''}
+  ${isH2c || trust ? OLD_CLIENT : ''}
+  ${gate ? grpcServer(transport) : ''}
   use-server %[var(txn.server)] if ${found('server')}
   use-server pooled if TRUE
   server pooled ${server} ${pooled}
@@ -139,7 +143,9 @@ export function backends(transport: Transport): readonly string[] {
   balance hash lua.judge
   ${lines(['relay', 'relay2'].map((name) => relayServer(name, isH2c || trust ? 'proto h2 ws h1' : '')))}
   # Over HTTP/2, the relay's 413 would end with its stream.
-  ${relayServer('relay-http1', 'weight 0')}`
+  ${relayServer('relay-http1', 'weight 0')}
+  # Over HTTP/1, HAProxy passes on no length that the request has lacked.
+  ${relayServer('relay-http2', 'weight 0 proto h2')}`
   const filters = {
     '': '',
     '-gzip': COMPRESSION,
@@ -158,13 +164,8 @@ function directServer(transport: Transport): string {
     .join(' ')
 }
 
-/** With TLS, some requests need another version of HTTP than the usual server speaks. @returns the rule, and the server for them */
-function otherVersion(transport: Transport): string {
-  const unlessRelayed = '!{ var(txn.server) -m beg relay }'
-  if (transport.gate)
-    return `use-server grpc if { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' } ${unlessRelayed}
+/** Behind the gate, the usual server speaks HTTP/1.1. @returns the rule for gRPC, and the server for it */
+function grpcServer(transport: Transport): string {
+  return `use-server grpc if { req.fhdr(content-type) -m reg '^application/grpc($|[+;])' } !{ var(txn.server) -m beg relay }
   server grpc ${throughGate(transport, 'h2')} ${UNSHARED}`
-  // HAProxy would pass an answer from HTTP/2 on in chunks, which HTTP/1.0 does not know.
-  return `use-server http1 if { req.ver 1.0 } ${unlessRelayed}
-  server http1 ${directServer(transport).replace('alpn h2,', 'alpn ')} pool-max-conn 0`
 }

@@ -109,6 +109,8 @@ const GLOBAL = `global
   ssl-default-bind-curves X25519MLKEM768:X25519:P-256:P-384
   ssl-load-extra-files none
   ssl-security-level 1
+  # By default, nginx in front of the proxy speaks HTTP/1.0, also for a GET or DELETE with a body.
+  h1-accept-payload-with-any-method
   ${lines(USUAL_HEADERS.map((name) => `h1-case-adjust ${name.toLowerCase()} ${name}`))}
   tune.lua.bool-sample-conversion normal
   lua-prepend-path ${PROGRAM_FOLDER}/?.lua
@@ -201,14 +203,15 @@ function visitors(options: ConfigOptions): string {
   http-request set-var(txn.wait) var(txn.rates),lua.take
   http-request lua.resume if ${found('limited')}
   http-request set-src var(txn.source) if ${found('source')}
-  # A stream of gRPC may be silent in both directions, with its request still open.
-  http-request set-timeout client ${FOREVER} if { req.fhdr(content-type) -m beg application/grpc }
+  # A stream of gRPC or Connect may be silent in both directions, with its request still open.
+  http-request set-timeout client ${FOREVER} if { req.fhdr(content-type) -m beg application/grpc application/connect+ }
   ${FORWARD}
   http-response lua.replace if ${found('pages')}
   http-after-response set-var(txn.length) res.fhdr(content-length)
   http-after-response set-var-fmt(txn.head) "%[res.hdrs,length] %[res.fhdr_cnt]" unless ${found('length')}
   http-after-response del-header swarmctl-failed
   http-after-response del-header keep-alive
+  http-after-response del-header te
   http-after-response del-header transfer-encoding if ${found('old')}
   http-after-response del-header proxy-authenticate
   http-after-response del-header upgrade unless { status 101 }

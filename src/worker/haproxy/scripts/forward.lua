@@ -8,6 +8,7 @@ local tasks = require('tasks')
 local forward = {}
 
 local SAFE = { GET = true, HEAD = true, OPTIONS = true, TRACE = true }
+local EXPECTS_BODY = { POST = true, PUT = true, PATCH = true }
 local ORDER = { 'phase', 'name', 'port', 'transport', 'timeoutMs', 'sni', 'isOutside', 'address', 'logged', 'maxBody', 'isGated' }
 
 local function cookie_of(request, backend)
@@ -73,6 +74,13 @@ local function body_of(request)
   return is_open, not is_open
 end
 
+-- Some servers answer such a request with 411, and some programs fail on it.
+local function is_empty_without_length(request)
+  local f, has = request.txn.f, request.names.has
+  if not EXPECTS_BODY[request.method] or has['content-length'] or has['transfer-encoding'] or has.upgrade then return false end
+  return request.version ~= '1.0' and f:internal_htx_has_eom() and f:req_body_len() == 0
+end
+
 function forward.start(request)
   local txn, backend = request.txn, backend_of(request)
   request.target = backend
@@ -94,7 +102,10 @@ function forward.start(request)
   -- Only behind the relay do the proxy's own failures become usual answers, which a page can replace and which reach a client that is
   -- still sending.
   local is_counted_there = request.counts_body and has_body
-  if request.pages or is_counted_there then
+  if is_empty_without_length(request) then
+    txn.http:req_add_header('content-length', '0')
+    txn:set_var('txn.server', 'relay-http2')
+  elseif request.pages or is_counted_there then
     local is_grpc = (txn.f:req_fhdr('content-type') or ''):find('^application/grpc')
     txn:set_var('txn.server', is_counted_there and not is_grpc and 'relay-http1' or 'relay')
   elseif not is_whole and not backend.isH2c then
