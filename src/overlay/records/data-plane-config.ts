@@ -82,8 +82,8 @@ export const GATEWAY_TUNNEL = 'vxg'
 export const GATEWAY_TUNNEL_ENCRYPTED = 'vxge'
 /** The VXLAN that tries the way of the plain ones through WireGuard. Its ends have the nodes' WireGuard addresses. */
 export const TRIAL_TUNNEL = 'vxt'
-/** Just below the ids of networks. */
-export const TRIAL_VNI = 4095
+/** No network can have this id, not even one whose id a user has chosen. */
+export const TRIAL_VNI = 0
 /**
  * Offsets of two subnets within the cluster's IPv6 prefix: that of the gateway network, and that of the veth between the host and the data
  * plane. In both subnets, the last 32 bits of an IPv6 address are the corresponding IPv4 address.
