@@ -15,13 +15,14 @@ const file = (labels = '{}'): Record<string, string> => ({
 async function limited(test: Test) {
   const made = await project(test, file())
   const { cluster, store, spec } = made
-  const run = async (...words: readonly string[]): Promise<void> => {
-    const { exitCode, stderr } = await made.run(...words)
+  const run = async (...words: readonly string[]): Promise<{ readonly stdout: string }> => {
+    const { exitCode, stdout, stderr } = await made.run(...words)
     if (exitCode !== 0) throw new Error(stderr)
     const context = { nowMs: 0, random: new SeededRandom(1) }
     for (const changes of new PublishOnKeeper().reconcile(store, 'myshop', context).transactions) cluster.apply(changes)
+    return { stdout }
   }
-  const up = (): Promise<void> => run('up', '-d', '--resolve-image', 'never')
+  const up = (): Promise<unknown> => run('up', '-d', '--resolve-image', 'never')
   await up()
   await run('service', 'update', '-d', '--label-add', `${LABEL}=n1`, 'myshop_db')
   const labelAfterUp = async (): Promise<string | undefined> => {
@@ -60,6 +61,29 @@ t.test('the label says nothing about the other ports of a later service with tha
   await run('down')
   write({ 'compose.yaml': 'services: {db: {image: db, ports: ["3306:3306"]}}' })
   t.equal(await labelAfterUp(), undefined)
+})
+
+t.test('a renamed service keeps its port on the node that a command has named', async (t) => {
+  const { run, write, spec } = await limited(t)
+  const labelAs = async (name: string): Promise<string | undefined> => {
+    write({ 'compose.yaml': `services: {${name}: {image: db, ports: ["5432:5432", "80:80"]}}` })
+    await run('up', '-d', '--resolve-image', 'never', '--prune')
+    return spec(`myshop_${name}`).Labels?.[LABEL]
+  }
+  await run('down')
+  t.equal(await labelAs('pg'), '5432/tcp=n1')
+  await run('service', 'update', '-d', '--label-rm', LABEL, 'myshop_pg')
+  await run('down')
+  t.equal(await labelAs('pg'), undefined, 'the removed service does not bring the label back')
+  await run('service', 'update', '-d', '--label-add', `${LABEL}=every-node`, 'myshop_pg')
+  await run('down')
+  t.equal(await labelAs('admin'), undefined, "another service's port is never widened")
+})
+
+t.test('a service that is renamed while it runs keeps its port on its node', async (t) => {
+  const { run, write } = await limited(t)
+  write({ 'compose.yaml': 'services: {pg: {image: db, ports: ["5432:5432"]}}' })
+  t.match((await run('up', '--dry-run', '--resolve-image', 'never', '--prune')).stdout, /myshop_pg opens .* only on n1/)
 })
 
 t.test('a host that is no node, and a port that the service lacks, get a warning', async (t) => {

@@ -3,7 +3,7 @@
 
 import { releaseSteps } from '../../../api/hooks/pre-start.ts'
 import { exposedKeys } from '../../../api/networks/exposed-keys.ts'
-import { labelOfPlaces, placeOfPort } from '../../../api/networks/publish-on.ts'
+import { EVERY_NODE, labelOfPlaces, placeOfPort } from '../../../api/networks/publish-on.ts'
 import { hasJobMode } from '../../../api/object-facts.ts'
 import { mayKeepHostname } from '../../../api/projects/may-keep-hostname.ts'
 import type { MovedIn, PublishOn } from '../../../api/rbac/moved-in.ts'
@@ -65,10 +65,18 @@ export function withDeployedLabels(
   })
 }
 
-/** The label that puts the ports of a removed service where they were. */
+/**
+ * The label that puts the ports of a new service where they were. A firewall knows only numbers, so a port that was limited to a node stays
+ * there under another service's name too. Only the same service gets a port on every node again.
+ */
 function formerPlaces({ Name, EndpointSpec }: ServiceSpec, remembered: readonly PublishOn[]): Labels {
-  const list = remembered.find(({ Service }) => Service === Name)?.Value
-  const value = list && labelOfPlaces(EndpointSpec?.Ports ?? [], (port) => placeOfPort({ [PUBLISH_ON]: list }, port))
+  const value = labelOfPlaces(EndpointSpec?.Ports ?? [], (port) => {
+    const places = remembered.flatMap(({ Service, Value }) => {
+      const place = placeOfPort({ [PUBLISH_ON]: Value }, port)
+      return place && (Service === Name || (port.PublishedPort && place !== EVERY_NODE)) ? place : []
+    })
+    return places.at(-1)
+  })
   return value ? { [PUBLISH_ON]: value } : {}
 }
 
