@@ -21,6 +21,7 @@ export interface Invocation {
 }
 
 const PROJECT_COMMANDS = ['compose', 'up', 'down']
+const READS_PROJECT = [...PROJECT_COMMANDS, 'export']
 const PROJECT_FLAGS = [
   { name: 'project-directory', written: '--project-directory' },
   { name: 'file', written: '-f' },
@@ -74,7 +75,7 @@ function withFlags(text: string, given: Invocation): string {
 
 /** @param rest the text after the command's first word, `name` */
 function withProject(name: string, rest: string, given: Invocation): string {
-  if (!PROJECT_COMMANDS.includes(name) || !PROJECT_COMMANDS.includes(given.name)) return name
+  if (!PROJECT_COMMANDS.includes(name) || !READS_PROJECT.includes(given.name)) return name
   const own = leadingFlags(rest)
   const project = given.flags.text('project-name')
   if (project !== '' && (own.get('-p') ?? project) !== project) return name

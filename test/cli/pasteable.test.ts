@@ -42,6 +42,7 @@ for (const [line, text, wanted = text] of [
   ['-H a why', 'swarmctl why a && tar | swarmctl why b', 'swarmctl -H a why a && tar | swarmctl -H a why b'],
   ['-H a why', 'see `swarmctl\nvolume ls`', 'see `swarmctl -H a\nvolume ls`'],
   ['up -p s -f a -f b --profile x', 'swarmctl up --send d', 'swarmctl up -f a -f b -p s --profile x --send d'],
+  ['export -p s', 'swarmctl up --dry-run', 'swarmctl up -p s --dry-run'],
   ['up -p s --profile x', 'swarmctl down', 'swarmctl down -p s'],
   ['up -f - --env-file e', 'swarmctl compose pull', 'swarmctl compose -f - --env-file e pull'],
   ['up -f "it\'s \\$&.yaml"', 'swarmctl up', "swarmctl up -f 'it'\\''s $&.yaml'"],
