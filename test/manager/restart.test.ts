@@ -298,6 +298,28 @@ t.test('attempts in a window are counted correctly whatever the worker’s clock
   }
 })
 
+t.test('drains do not make a replica forget its restart attempts', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 2 })
+  await cluster.create('web', failing('ok', { Delay: nanos(100), MaxAttempts: 2 }))
+  const crash = async (): Promise<void> => {
+    await cluster.kill(cluster.running('web')[0]!)
+    await cluster.clock.advance(10_000)
+  }
+  await cluster.untilRunning('web', 1)
+  await crash()
+  await crash()
+  for (let drains = 0; drains < 6; drains++) {
+    const { nodeId } = cluster.running('web')[0]!
+    await cluster.setAvailability(nodeId, 'drain')
+    await cluster.clock.advance(10_000)
+    await cluster.setAvailability(nodeId, 'active')
+  }
+  t.ok(cluster.tasks('web').length <= 5, 'the history stays short')
+  await crash()
+  t.same(cluster.running('web'), [])
+  await cluster.stop()
+})
+
 t.test('if two tasks of a slot fail before their start time, only one gets a successor', async (t) => {
   const cluster = await SmallCluster.start(keepAll)
   await cluster.create('web', failing('missing'))

@@ -9,6 +9,7 @@ import type { Controller, Decision, ReconcileContext } from '../loop/controller.
 import { keepsRoom, mayKeepRoom } from '../placement/kept-room.ts'
 import type { Change, StoreEvent, StoreView } from '../store/types.ts'
 import { keptIterations } from '../tasks/job-runs.ts'
+import { attemptsOf } from '../tasks/restart-policy.ts'
 import { DEFAULT_TASK_HISTORY, isJob, serviceKind } from '../tasks/service-settings.ts'
 import { hasEnded, isLive, isOlder, isStarting, newest } from '../tasks/slots.ts'
 import { awaitsStart } from '../tasks/stopped-service.ts'
@@ -104,7 +105,6 @@ function historyOf(cluster: Cluster | undefined): number {
 function excessOf(tasks: readonly Task[], service: Service | undefined, cluster: Cluster | undefined): readonly Task[] {
   if (!service) return []
   const { maxAttempts } = restartSettings(service.spec.TaskTemplate ?? {})
-  // The restart policy counts earlier attempts by the tasks in the store, so these tasks must stay.
   const limit = maxAttempts > 0 ? maxAttempts + 1 : historyOf(cluster)
   if (limit < 0 || tasks.length <= limit) return []
   // During a pause, the task that the slot had last decides the version of the next one, even if failed attempts are newer.
@@ -117,7 +117,15 @@ function excessOf(tasks: readonly Task[], service: Service | undefined, cluster:
   const dead = tasks.filter(
     (task) => !needed.includes(task) && isHistory(task) && !isResult(task, service) && !kept.has(task.jobIteration),
   )
-  return dead.toSorted((a, b) => (isOlder(a, b) ? -1 : 1)).slice(0, tasks.length - limit)
+  // The restart policy counts earlier attempts by the tasks in the store, so these stay, however many drains and reboots have followed.
+  const attempts = maxAttempts > 0 ? oldestFirst(attemptsOf(service, newest(tasks)!, tasks)).slice(-maxAttempts) : []
+  return oldestFirst(dead)
+    .slice(0, tasks.length - limit)
+    .filter((task) => !attempts.includes(task))
+}
+
+function oldestFirst(tasks: readonly Task[]): readonly Task[] {
+  return tasks.toSorted((a, b) => (isOlder(a, b) ? -1 : 1))
 }
 
 /** After `compose start`, the order of the services rests on the task that the stop has ended: until the next one runs, or a step has ended. */

@@ -36,15 +36,22 @@ export function shouldRestart(service: Service, task: Task, slotTasks: readonly 
   }
   if (maxAttempts === 0) return true
   // Reboots and drains must not use up a service's attempts. For a job, every attempt counts, because it may have done part of its work.
-  const countsAll = isJob(service.spec)
-  if (!countsAll && (task.status.cause?.EndedByNode || !hasExited(task))) return true
-  const isAttempt = ({ origin }: Task): boolean => origin?.kind === 'restart' && (countsAll || !origin.isAfterLostNode)
-  // A worker's own restarts do not count: without a leader, the task may have failed only because the lost manager ran its database.
-  const restarts = slotTasks.filter((one) => one.specVersion === task.specVersion && isAttempt(one))
+  if (!isJob(service.spec) && (task.status.cause?.EndedByNode || !hasExited(task))) return true
+  const restarts = attemptsOf(service, task, slotTasks)
   if (windowMs === 0) return restarts.length < maxAttempts
   const endedMs = endOf(task)
   const timesMs = restarts.map(({ meta }) => parseTime(meta.createdAt))
   return timesMs.filter((madeMs) => madeMs > endedMs - windowMs && madeMs < endedMs).length < maxAttempts
+}
+
+/**
+ * The tasks of the slot that have used up a restart attempt of this task's version. A worker's own restarts do not count: without a leader,
+ * the task may have failed only because the lost manager ran its database.
+ */
+export function attemptsOf({ spec }: Service, task: Task, slotTasks: readonly Task[]): readonly Task[] {
+  const isAttempt = ({ origin }: Task): boolean =>
+    origin?.kind === 'restart' && (isJob(spec) || !origin.isAfterLostNode)
+  return slotTasks.filter((one) => one.specVersion === task.specVersion && isAttempt(one))
 }
 
 /** A server exits with 0 on `docker restart`. Its container then holds the data but gets no clients, so only a new task brings it back. */

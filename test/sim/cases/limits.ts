@@ -93,12 +93,6 @@ export const LIMITS: readonly Limit[] = [
       shape.program === 'job' && shape.replicas === 'global' && faultSeconds(actions) > 0,
   },
   {
-    row: 'Restart attempts are counted in a short history',
-    exempts: ['restart-policy-holds'],
-    applies: (service, actions) =>
-      has(service, 'restart limit') && (faultSeconds(actions) > 0 || hasAny(actions, 'drain', 'unlabel')),
-  },
-  {
     row: 'Without a health check, a program that speaks only UDP',
     exempts: ['stops-take-turns', 'bad-version-takes-few'],
     // Without its database, the program is always within seconds of a start.
