@@ -1,15 +1,20 @@
 // `swarmctl up` does not leave a service on old or empty data without a word. No node runs, so the tests write the volumes' records.
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the compose files' variables
 
+import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { Labels } from '../../src/api/spec.ts'
+import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
+import type { VolumeJson } from '../../src/api/volumes/json.ts'
+import { refuseDataSwitch } from '../../src/cli/commands/up/data-switches.ts'
 import {
   engineVolumes,
   type ListedVolume,
   type Listings,
   lookalikeNodes,
 } from '../../src/cli/commands/up/engine-volumes.ts'
+import { folderIdOf } from '../../src/lib/files/folder-id.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { aNode } from '../support/objects.ts'
 import { project } from './up-project.ts'
@@ -333,4 +338,75 @@ t.test("a volume of this machine is a node's only if its name, time, labels and 
   const ofCluster = { 'com.docker.stack.namespace': 'shop' }
   const unlike = listings({ ...rows, Labels: ofCluster }, { ...rows, Labels: ofCompose })
   t.strictSame([places(unlike), lookalikeNodes(unlike)], [twice, []])
+})
+
+for (const [usedAt, taken] of [
+  ['', [{ First: 5432, Last: 5432, NodeID: 'n1' }]],
+  ['2026-01-01T10:00:00Z', undefined],
+] as const)
+  t.test(
+    `after docker compose down, a volume tells the node of the ports, unless a task has used it: ${usedAt}`,
+    async (t) => {
+      const { up, cluster, store } = await project(t, {
+        'compose.yaml': `services: {db: {image: db, ports: ["5432:5432", {target: 9, published: 9, mode: host}]}}`,
+      })
+      const spec = { Name: 'myshop_rows', Labels: { 'com.docker.compose.project': 'myshop' } }
+      const volume = newVolume('rows', { spec, nodeId: 'n1', storage: 'plain', presence: 'present', slots: [], usedAt })
+      const node = aNode('n1', { description: { Hostname: 'n1' } })
+      cluster.apply([node, volume].map((object) => ({ kind: 'create', object })))
+      t.match(await up(), { exitCode: 0 })
+      t.same(
+        store.byName('stack', 'myshop')?.movedIn?.Ports?.map(({ First, Last, NodeID }) => ({ First, Last, NodeID })),
+        taken,
+      )
+    },
+  )
+
+t.test('a folder that is renamed together with its service does not fill a second volume', async (t) => {
+  const { root, write, upWith, cluster, store, used } = await deployed(t, db('./pg:/d'))
+  write({ 'pg/': '', 'other/': '' })
+  used('dir-pg', undefined, { 'com.docker.stack.namespace': 'myshop' })
+  const Path = join(root, 'pg')
+  const source = { Path, FolderID: folderIdOf(Path), Digest: '', Files: 0, SeenAt: '', FilledAt: '' }
+  cluster.apply([updateTo({ ...store.get('volume', 'dir-pg')!, source })])
+  renameSync(Path, join(root, 'rows'))
+  const renamed = `services:\n${service('pg', './rows:/d')}`
+  const plan = (text: string, ...flags: readonly string[]) => upWith(text, '--dry-run', ...flags)
+  const { exitCode, stderr } = await plan(renamed)
+  t.equal(exitCode, 1)
+  t.match(stderr, /pg has been renamed to .\/rows, .* volume myshop_dir-pg.*--leave-volume myshop_dir-pg\n/s)
+  const advice = /^ {2}x-swarmctl:\n.*\n.*/m.exec(stderr)?.[0].replace(/^ {2}/gm, '')
+  t.notMatch((await plan(`${renamed}${advice}`)).stderr, 'has been renamed')
+  t.notMatch((await plan(renamed, '--leave-volume', 'myshop_dir-pg')).stderr, 'has been renamed')
+  t.notMatch((await plan(`services:\n${service('pg', './other:/d')}`)).stderr, 'has been renamed')
+})
+
+t.test('a path of the nodes that has files is not exchanged for one that has none', async (t) => {
+  const binding = (Source: string): ServiceSpec => ({
+    Name: 'shop_db',
+    TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'bind', Source, Target: '/d' }] } },
+  })
+  const claimed = {
+    Name: '/srv/a',
+    Labels: {},
+    Slots: ['shop_db.1'],
+    UsedAt: '2026-01-01T10:00:00Z',
+  } as unknown as VolumeJson
+  const states = { running: { current: [binding('/srv/a')], volumes: [] }, down: { current: [], volumes: [claimed] } }
+  for (const [name, state] of Object.entries(states)) {
+    const change = { stack: 'shop', paths: [], wanted: [binding('/srv/b')], ...state }
+    const check = (sizes: Readonly<Record<string, number>>, ...given: readonly string[]): Promise<void> =>
+      refuseDataSwitch(change, given, {}, async (paths) =>
+        paths.flatMap((Path) => (Path in sizes ? { NodeID: 'n1', Node: 'n1', Path, SizeBytes: sizes[Path]! } : [])),
+      )
+    const refusal = {
+      message: /path \/srv\/a of its node, .* \/srv\/b .*no node has files.*--leave-volume \/srv\/a\n/is,
+    }
+    await t.rejects(check({ '/srv/a': 9, '/srv/b': 0 }), refusal, name)
+    await t.rejects(check({ '/srv/a': -1 }), refusal, name)
+    await t.resolves(check({ '/srv/a': 9, '/srv/b': 0 }, '/srv/a'), `${name}: left`)
+    await t.resolves(check({ '/srv/a': 9, '/srv/b': 9 }), `${name}: copied`)
+    await t.resolves(check({ '/srv/b': 9 }), `${name}: moved`)
+    await t.resolves(check({ '/srv/a': 0, '/srv/b': 0 }), `${name}: never written`)
+  }
 })

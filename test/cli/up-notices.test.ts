@@ -67,6 +67,29 @@ t.test("another project's volume is named for every spelling of its folder", asy
   t.notMatch(await planned('../loader/downloads-2:/d:ro'), /loader_dir/)
 })
 
+t.test('a folder that another project writes to gets no second volume until the user has chosen', async (t) => {
+  const uploads = (service: string): string => app('../uploads:/u').replace('app', service)
+  const { root, write, up, cluster, container } = await project(t, { 'compose.yaml': uploads('shop') })
+  await up()
+  const spec = {
+    Name: container('myshop_shop').Mounts?.[0]?.Source ?? '',
+    Labels: { 'com.docker.stack.namespace': 'myshop' },
+  }
+  const volume = newVolume('v', { spec, nodeId: 'n1', storage: 'plain', presence: 'present', slots: [] })
+  const source = { Path: join(root, '../uploads'), FolderID: '', Digest: '', Files: 1, SeenAt: '', FilledAt: '' }
+  cluster.apply([{ kind: 'create', object: { ...volume, source } }])
+  const named = `source: ${spec.Name},`
+  t.match(await up('-p', 'staging', '--dry-run'), { exitCode: 0, stderr: named }, 'the same project a second time')
+  const blog = (more = '') => {
+    write({ '../blog/compose.yaml': uploads('blog') + more })
+    return up('-f', '../blog/compose.yaml')
+  }
+  const refused = await blog()
+  t.match(refused, { exitCode: 1, stderr: named })
+  t.match(refused.stderr, 'set ../uploads to data in x-swarmctl.mounts')
+  t.match(await blog('x-swarmctl: {mounts: {../uploads: data}}'), { exitCode: 0, stderr: named })
+})
+
 t.test('a service of another project that binds a new data folder is named', async (t) => {
   const { root, write, up } = await project(t, { 'compose.yaml': app('./rows:/d') })
   write({ '../other/compose.yaml': app(`${root}:/all:ro`) })

@@ -1,5 +1,6 @@
 // `stack promote`, `down --volumes` and the change of a copy, as users of the API.
 
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { storingCopy } from '../../src/manager/store/stack-record.ts'
@@ -56,6 +57,24 @@ t.test('down --volumes refuses a stack that is no copy, and plain down keeps the
   })
   t.match(await ann.swarmctl('down', '-p', 'staging'), { code: 0 })
   t.same([store.list('service').map(({ spec }) => spec.Name), copyOf(store, 'staging')], [['shop_mail'], aCopy()])
+})
+
+t.test('up says that a copy may reach the outside only when it may', async (t) => {
+  const { ann, bob } = await start(t)
+  const file = join(t.testdir({ 'compose.yaml': 'services: {web: {image: x}}' }), 'compose.yaml')
+  const up = ['up', '-d', '--resolve-image', 'never', '-f', file, '-p', 'staging', '--allow-outside']
+  const refused = await bob.swarmctl(...up)
+  t.match(refused, { code: 1, stderr: /shop, which is not one of yours/ })
+  t.notMatch(refused.stdout, 'reach')
+  t.match(await ann.swarmctl(...up, '--dry-run'), { code: 0, stdout: 'The copy staging would reach' })
+  t.match(await ann.swarmctl(...up), { code: 0, stdout: 'The copy staging may reach' })
+})
+
+t.test('compose down -v says what it leaves of a copy', async (t) => {
+  const { admin } = await start(t)
+  const down = (stack: string) => admin.swarmctl('compose', '-p', stack, 'down', '-v')
+  t.match(await down('staging'), { code: 0, stderr: /still a copy of shop.*`swarmctl down -p staging --volumes`/ })
+  t.notMatch((await down('shop')).stderr, 'copy')
 })
 
 t.test("the copy's deployer frees its name with down --volumes or stack rm --volumes", async (t) => {

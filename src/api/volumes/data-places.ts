@@ -57,7 +57,8 @@ export function switchesOf<P extends Place>(
     if (!next || next.source === old.source) return []
     if (old.kind === 'volume' || folders.includes(old.source)) return [[old, next]]
     // `up` has already judged a path of the nodes that becomes a path of the project.
-    return holdsData(old) && next.kind === 'volume' && !next.path && next.target === old.target ? [[old, next]] : []
+    const isUnjudged = next.kind === 'node' || !next.path
+    return holdsData(old) && holdsData(next) && isUnjudged && next.target === old.target ? [[old, next]] : []
   })
 }
 
@@ -81,7 +82,7 @@ export function switchesAfterDown<P extends Place>(
     const next = places.find((place) => holdsData(place) && usedMs(place.source) < usedMs(name))
     const kind = name.startsWith('/') ? 'node' : 'volume'
     const isOfNodes = kind === 'node' && !folders.includes(name)
-    if (!next || (isOfNodes && (next.kind === 'node' || next.path?.isChosen))) return []
+    if (!next || (isOfNodes && next.path?.isChosen)) return []
     return [[{ kind, source: name, isWhole: true }, next]]
   })
 }

@@ -79,10 +79,11 @@ t.test("the advice to share another project's folder works", OPTIONS, async (t) 
     'downloads/first': '1',
     '../player/compose.yaml': `services: {app: {${BOX}, volumes: [../loader/downloads:/d]}}`,
   })
-  const said = await user.type(`${UP}; swarmctl compose exec -T app touch /d/second; cd ../player; ${UP}`)
-  const [, override = '', flag] = /^( {2}services:\n.*external: true}\n).*add: (--leave-volume \S+)/ms.exec(said) ?? []
-  user.write({ '../player/compose.override.yaml': override })
-  await user.type(`cd ../player; ${UP} ${flag}`)
+  await user.type(`${UP}; swarmctl compose exec -T app touch /d/second`)
+  const { stderr } = await user.attempt(`cd ../player; ${UP}`)
+  t.match(stderr, 'Nothing was changed')
+  user.write({ '../player/compose.override.yaml': /^ {2}services:\n.*external: true}\n/ms.exec(stderr)?.[0] ?? '' })
+  await user.type(`cd ../player; ${UP}`)
   t.equal(await user.type('cd ../player; swarmctl compose exec -T app ls /d'), 'first\nsecond')
 })
 

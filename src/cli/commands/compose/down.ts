@@ -2,7 +2,9 @@
 
 import type { Context } from '../../command.ts'
 import { scopedName } from '../../compose/names.ts'
+import { readCopy } from '../../docker/stack-copy.ts'
 import type { Flags } from '../../line/flags.ts'
+import { PROGRAM } from '../../line/program.ts'
 import { helperServices } from '../stack/helper-services.ts'
 import { removeProject } from '../stack/remove.ts'
 import { removeAndWait, removeLeftObjects } from '../stack/remove-part.ts'
@@ -41,6 +43,11 @@ export async function down(context: Context, flags: Flags, names: readonly strin
     // The removal waits for no node that is down. After Ctrl-C, it has named the rest itself.
     if (!context.interrupted().aborted) await warnOfUnconfirmed(context, stack, services)
     if (isDoomed) await removeVolumes(context, isDoomed)
+    const copy = isDoomed && names.length === 0 && (await readCopy(await context.client(), stack))
+    if (copy)
+      context.stderr.write(
+        `${stack} is still a copy of ${copy.Source}, and keeps the data of its folders. To delete all its data, run \`${PROGRAM} down --volumes\`\n`,
+      )
   }
   const isForced = flags.on('lift-guard')
   await (names.length > 0 && !isForced ? remove() : liftingGuard(context, stack, isForced, remove))

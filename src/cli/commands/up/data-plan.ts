@@ -32,6 +32,7 @@ import { frozenText, hasNewMounts, mountsText, stayingText } from './mounts-text
 import { isFolderOfNode, nodePaths } from './node-paths.ts'
 import { pinnedNodes } from './one-node.ts'
 import { hasContents, isNamedBy, type MountedPath } from './project-paths.ts'
+import { renamedFolderRefusals } from './renamed-folder.ts'
 import { earlierFills } from './renamed-project.ts'
 import { sendEdits } from './send-edits.ts'
 import { folderRecord, planStaying, type StayingPath, stayingPaths } from './staying-folders.ts'
@@ -190,7 +191,8 @@ async function boundContents(site: DataSite, paths: readonly string[]): Promise<
   ]
 }
 
-async function contentsOf(
+/** Empty for a user who may not ask the nodes. */
+export async function contentsOf(
   { context, mayLook }: DataSite,
   paths: readonly string[],
 ): Promise<readonly PathContentsJson[]> {
@@ -240,6 +242,8 @@ async function planFolder(site: DataSite, mounted: MountedPath, draft: Draft): P
     write: (output, signal) => writeDataArchive(path, output, signal),
   }
   draft.sources.push(source)
+  if (!record && !site.copied)
+    draft.refusals.push(...renamedFolderRefusals(change, mounted, state, flags.list('leave-volume')))
   if (!hasData) return
   if (record) {
     // If the user named the volume and it was not filled from this folder, do not compare the two.

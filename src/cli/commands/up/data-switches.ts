@@ -1,5 +1,5 @@
 // Refuses a deployment that would give a service other data than it has. Under Compose the data lies in the folder, so it follows a
-// rename. Here it lies in a volume that is named after the path, and the folder is out of date. Pure.
+// rename. Here it lies in a volume that is named after the path, and the folder is out of date.
 
 import { join, resolve } from 'node:path/posix'
 import type { MovedIn } from '../../../api/rbac/moved-in.ts'
@@ -14,7 +14,7 @@ import {
   switchesOf,
   switchSentence,
 } from '../../../api/volumes/data-places.ts'
-import type { VolumeJson } from '../../../api/volumes/json.ts'
+import type { PathContentsJson, VolumeJson } from '../../../api/volumes/json.ts'
 import { fileVolume, folderVolume, isVolumeInside } from '../../../api/volumes/project-names.ts'
 import { pathBelow } from '../../../lib/files/local-path.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
@@ -38,9 +38,15 @@ interface ProjectPlace extends Place {
 
 /**
  * @param given the volumes that the user has agreed to leave
+ * @param contentsOf says what the nodes have at these paths
  * @throws {CliError}
  */
-export function refuseDataSwitch(change: DataChange, given: readonly string[], { Folders = [] }: MovedIn = {}): void {
+export async function refuseDataSwitch(
+  change: DataChange,
+  given: readonly string[],
+  { Folders = [] }: MovedIn,
+  contentsOf: (paths: readonly string[]) => Promise<readonly PathContentsJson[]>,
+): Promise<void> {
   const { stack, paths, wanted, current } = change
   // A user who sets another kind for a path no longer wants its volume.
   const dropped = paths
@@ -50,7 +56,7 @@ export function refuseDataSwitch(change: DataChange, given: readonly string[], {
     ({ Path }) => Path,
   )
   const mayLeave = new Set([...given, ...dropped])
-  const faults = wanted.flatMap((spec) => {
+  const all = wanted.flatMap((spec) => {
     const places = wantedPlaces(change, spec)
     const before = current.find(({ Name }) => Name === spec.Name)
     const switches = before
@@ -58,7 +64,20 @@ export function refuseDataSwitch(change: DataChange, given: readonly string[], {
       : switchesAfterDown(change.volumes, spec.Name ?? '', places, folders)
     return switches
       .filter(([old]) => !mayLeave.has(old.source))
-      .map(([old, next]) => switchText(stack, spec.Name ?? '', old, next))
+      .map(([old, next]) => {
+        const isOfNodes = old.kind === 'node' && next.kind === 'node' && !folders.includes(old.source)
+        return { service: spec.Name ?? '', old, next, isOfNodes }
+      })
+  })
+  // The user can move or copy the files of a node, and then only has to name their new path.
+  const found = await contentsOf(
+    all.flatMap(({ old, next, isOfNodes }) => (isOfNodes ? [old.source, next.source] : [])),
+  )
+  const hasFiles = ({ source }: Switch[0]): boolean => found.some((one) => one.Path === source && one.SizeBytes !== 0)
+  const faults = all.flatMap(({ service, old, next, isOfNodes }) => {
+    if (!isOfNodes) return switchText(service, old, next, keptVolumeLines(stack, old, next))
+    const advice = `No node has files in ${printable(next.source)}. To keep the data, stop the service, and move its files there.`
+    return hasFiles(old) && !hasFiles(next) ? switchText(service, old, next, [advice]) : []
   })
   faults.push(...paths.flatMap((path) => [...splitFolders(stack, path, paths), ...widened(change, path, mayLeave)]))
   refuseAll(faults)
@@ -77,17 +96,23 @@ function wantedPlaces({ stack, paths }: DataChange, spec: ServiceSpec): readonly
   return [...places.values()]
 }
 
-function switchText(stack: string, service: string, old: Switch[0], next: ProjectPlace): string {
+function switchText(service: string, old: Switch[0], next: ProjectPlace, keeping: readonly string[]): string {
   return [
     switchSentence(service, [old, next], 'would now get'),
     'If you did not mean that, check the folder that you are in, its .env, and the mount.',
-    ...(old.kind === 'volume' && old.isWhole ? keepingLines(stack, old.source, next) : []),
+    ...keeping,
     leavingLine(old.source),
   ].join('\n')
 }
 
-function keepingLines(stack: string, volume: string, { path, kind }: ProjectPlace): readonly string[] {
-  if (!path) return kind === 'volume' ? [namingLine(volume)] : []
+function keptVolumeLines(stack: string, old: Switch[0], { path, kind }: ProjectPlace): readonly string[] {
+  if (old.kind !== 'volume' || !old.isWhole) return []
+  if (path) return keepingLines(stack, old.source, path)
+  return kind === 'volume' ? [namingLine(old.source)] : []
+}
+
+/** How to give the volume to this path. */
+export function keepingLines(stack: string, volume: string, path: MountedPath): readonly string[] {
   const prefix = scopedName(stack, '')
   // A single file lies in its volume under its old name.
   if (!volume.startsWith(prefix) || isFile(path)) return []

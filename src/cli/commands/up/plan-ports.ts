@@ -7,7 +7,7 @@ import { featureLevel } from '../../docker/feature-level.ts'
 import { noteMovedIn } from '../../docker/moved-in.ts'
 import type { DesiredStack } from '../stack/desired-stack.ts'
 import type { PlannedProject } from './plan-project.ts'
-import { takenPorts, takenPortsText } from './taken-ports.ts'
+import { removedContainers, takenPorts, takenPortsText } from './taken-ports.ts'
 
 export interface PortPlan {
   readonly text: string
@@ -16,11 +16,13 @@ export interface PortPlan {
 }
 
 export async function planPorts(client: ApiClient, planned: PlannedProject, desired: DesiredStack): Promise<PortPlan> {
-  const { project, flags, nodes, movedIn } = planned
-  const Ports = takenPorts(planned)
+  const { project, flags, nodes, movedIn, installation, volumes } = planned
+  const wanted = desired.services.map(({ Spec }) => Spec)
+  const removed = planned.isAdmin && !planned.copy ? removedContainers(project.name, wanted, volumes, planned) : []
+  const containers = [...installation.containers, ...removed]
+  const Ports = takenPorts({ ...planned, installation: { ...installation, containers } })
   const isNew = !isDeepStrictEqual(Ports, movedIn.Ports ?? [])
   const level = isNew ? await featureLevel(client) : LEVELS.limitedPorts
-  const wanted = desired.services.map(({ Spec }) => Spec)
   const current = flags.on('dry-run') ? [] : planned.current
   return {
     text: takenPortsText(wanted, Ports, { current, nodes, level }),

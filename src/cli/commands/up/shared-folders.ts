@@ -4,6 +4,7 @@
 import { statSync } from 'node:fs'
 import { basename, dirname, join, posix } from 'node:path'
 import { commonBindSources, isSystemPath } from '../../../api/mounts/bind-sources.ts'
+import { writtenVolumes } from '../../../api/mounts/data-mounts.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
@@ -12,16 +13,19 @@ import { realPath } from '../../../lib/files/byte-names.ts'
 import { areNested, pathBelow } from '../../../lib/files/local-path.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { scopedName } from '../../compose/names.ts'
+import { refuseAll } from '../../line/cli-error.ts'
 import type { DataChange } from './data-switches.ts'
 import { deployedProject } from './deployed-project.ts'
 import { normalized } from './find-project.ts'
 import type { MountedPath, PathUse } from './project-paths.ts'
 
 /**
- * Warns of each mount that is new in the cluster.
+ * Checks each mount that is new in the cluster.
  * @param services gives all services of the cluster
+ * @returns the warnings
+ * @throws {CliError} if two projects would write to separate copies of one folder
  */
-export async function sharedFolderWarnings(
+export async function checkSharedFolders(
   change: DataChange,
   services: () => Promise<readonly ServiceSpec[]>,
 ): Promise<readonly string[]> {
@@ -36,15 +40,42 @@ export async function sharedFolderWarnings(
   })
   const others = volumes.filter(({ Labels, State }) => (Labels[STACK_LABEL] ?? stack) !== stack && State !== 'kept')
   const filled = paths.filter(({ path, volume }) => volume?.folder === path)
-  const binders = filled.length > 0 ? (await services()).filter(({ Labels }) => Labels?.[STACK_LABEL] !== stack) : []
+  const foreign = filled.length > 0 ? (await services()).filter(({ Labels }) => Labels?.[STACK_LABEL] !== stack) : []
+  const shared = paths.flatMap((path) =>
+    others.flatMap((volume) => sharing(stack, path, volume, splitsData(change, path, volume, foreign)) ?? []),
+  )
+  refuseAll([...new Set(shared.flatMap(({ text, isRefused }) => (isRefused ? text : [])))])
   const texts = [
-    ...paths.flatMap((path) => others.flatMap((volume) => sharingText(stack, path, volume) ?? [])),
-    ...filled.flatMap((path) => binders.flatMap((spec) => leftBehindText(stack, path, spec) ?? [])),
+    ...shared.map(({ text }) => text),
+    ...filled.flatMap((path) => foreign.flatMap((spec) => leftBehindText(stack, path, spec) ?? [])),
   ]
   return [...new Set(texts)]
 }
 
-function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): string | undefined {
+/**
+ * Whether the path would get a volume of its own, unasked, while another project writes to `theirs`. A path inside the project does not
+ * count, because a build server checks out every project at one path. Nor does a second deployment of the same project, as with `-p`.
+ */
+function splitsData(
+  { stack, wanted }: DataChange,
+  { name, volume, isChosen }: MountedPath,
+  theirs: VolumeJson,
+  foreign: readonly ServiceSpec[],
+): boolean {
+  const isWritten = foreign.some((spec) => writtenVolumes(spec).includes(theirs.Name))
+  if (!volume || volume.isNamed || isChosen || !isWritten || !/^(\.\.|~)(\/|$)/.test(name)) return false
+  const other = theirs.Labels[STACK_LABEL] ?? ''
+  const hasTwin = ({ Name = '' }: ServiceSpec): boolean =>
+    foreign.some((spec) => spec.Name === scopedName(other, Name.slice(stack.length + 1)))
+  return theirs.Name !== scopedName(other, volume.name) || !wanted.every(hasTwin)
+}
+
+function sharing(
+  stack: string,
+  mounted: MountedPath,
+  volume: VolumeJson,
+  splits: boolean,
+): { readonly text: string; readonly isRefused: boolean } | undefined {
   const path = resolvedPath(mounted.path)
   const folder = volume.Source ? volume.Source.Path : guessedFolder(mounted, volume)
   // The source of a copied volume is a name, not a path.
@@ -63,7 +94,8 @@ function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): s
     return { service, line: `        - {${keys.join(', ')}}` }
   })
   const own = mounted.volume ? scopedName(stack, mounted.volume.name) : mounted.kind === 'node' && mounted.path
-  return [
+  const isRefused = splits && !around
+  const lines = [
     `The project ${Labels[STACK_LABEL]} keeps ${folder} in the volume ${Name}, so ${mounted.name} does not show what it writes. To share that data, mount the volume ${around ? 'too' : 'instead'}:`,
     '  services:',
     ...[...new Set(mounts.map(({ service }) => service))].flatMap((key) => [
@@ -73,10 +105,10 @@ function sharingText(stack: string, mounted: MountedPath, volume: VolumeJson): s
     ]),
     '  volumes:',
     `    ${Name}: {external: true}`,
-    ...(own && !around ? [`If you change that after this up, add: --leave-volume ${own}`] : []),
   ]
-    .map((line) => printable(line))
-    .join('\n')
+  if (isRefused) lines.push(`To give ${stack} data of its own, set ${mounted.name} to data in x-swarmctl.mounts.`)
+  else if (own && !around) lines.push(`If you change that after this up, add: --leave-volume ${own}`)
+  return { text: lines.map((line) => printable(line)).join('\n'), isRefused }
 }
 
 /** Guesses the folder from the volume's name. A volume has no recorded source if its folder did not exist. */

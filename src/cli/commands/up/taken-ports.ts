@@ -15,6 +15,8 @@ import type { ComposePorts, MovedIn } from '../../../api/rbac/moved-in.ts'
 import type { InfoJson, NodeJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { PortConfig, ServiceSpec } from '../../../api/spec.ts'
+import { COMPOSE_PROJECT_LABEL, STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
+import type { VolumeJson } from '../../../api/volumes/json.ts'
 import { groupBy } from '../../../lib/collections/group-by.ts'
 import { printable } from '../../../lib/text/escape-units.ts'
 import { shellText } from '../../../lib/text/shell-text.ts'
@@ -68,6 +70,30 @@ export function takenPorts({ current, nodes, info, movedIn, installation }: Port
         (installation.isComplete || range.NodeID === old.NodeID),
     )
   return [...stored.filter((old) => !isReplaced(old)), ...ranges]
+}
+
+/**
+ * The containers that `docker compose down` has removed, as far as their ports go. Compose's volumes still show the node, and the file the
+ * ports. That holds only for a project's first `up`. A host-mode port is left out, because nothing would draw its task to that node.
+ */
+export function removedContainers(
+  stack: string,
+  wanted: readonly ServiceSpec[],
+  volumes: readonly VolumeJson[],
+  { current, movedIn, installation }: PortFacts,
+): PortFacts['installation']['containers'] {
+  const own = volumes.filter(({ Labels }) => [Labels[COMPOSE_PROJECT_LABEL], Labels[STACK_LABEL]].includes(stack))
+  const hasRun = current.length > 0 || Boolean(movedIn.Ports?.length) || own.some(({ UsedAt }) => UsedAt !== '')
+  if (hasRun || installation.containers.some(({ node, service }) => node !== '' && service !== '')) return []
+  const nodes = new Set(own.flatMap(({ Labels, Node }) => (Labels[COMPOSE_PROJECT_LABEL] === stack ? Node : [])))
+  return wanted.flatMap(({ Name: service = '', EndpointSpec }) =>
+    (EndpointSpec?.Ports ?? [])
+      .filter(({ PublishMode }) => PublishMode !== 'host')
+      .flatMap(({ TargetPort, Protocol = 'tcp', PublishedPort = 0 }) => {
+        const bindings = { [`${TargetPort}/${Protocol}`]: [{ HostPort: `${PublishedPort}` }] }
+        return [...nodes].map((node) => ({ service, node, bindings }))
+      }),
+  )
 }
 
 function rangesOf(

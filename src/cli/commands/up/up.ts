@@ -26,7 +26,7 @@ import { carriedSources, refuseCarry } from './carry-data.ts'
 import { adoptionWarnings, type Known, withPlannedHabits, withUnlistedVolumes } from './compose-habits.ts'
 import { goneNamesText, renamingsText, sameNameWarnings } from './container-names.ts'
 import { copiedData } from './copied-data.ts'
-import { type DataPlan, planData } from './data-plan.ts'
+import { contentsOf, type DataPlan, planData } from './data-plan.ts'
 import type { DataSite } from './data-site.ts'
 import { refuseDataSwitch } from './data-switches.ts'
 import { deadAddressWarnings } from './dead-addresses.ts'
@@ -43,7 +43,7 @@ import { planPorts } from './plan-ports.ts'
 import { type PlannedProject, planProject } from './plan-project.ts'
 import { portWarnings } from './port-warnings.ts'
 import { buildMode } from './project-builds.ts'
-import { sharedFolderWarnings } from './shared-folders.ts'
+import { checkSharedFolders } from './shared-folders.ts'
 import { requireSubpathEngines } from './subpath-engines.ts'
 import { vpnWarnings } from './vpn-warnings.ts'
 import { withSettledWrites } from './written-files.ts'
@@ -124,11 +124,13 @@ async function deploy(
   const copy = planned.copy && (await planCopy(context, planned.copy, wanted))
   const site = dataSite(context, planned, wanted, copy?.pairs)
   const { change } = site
-  refuseDataSwitch(
+  await refuseDataSwitch(
     { ...change, current: withUnlistedVolumes(change.stack, current, first.plan) },
     [...flags.list('leave-volume'), ...carriedSources(site)],
     planned.movedIn,
+    (paths) => contentsOf(site, paths),
   )
+  const shared = planned.isAdmin && !copy ? await checkSharedFolders(change, () => allSpecs(client)) : []
   await requireSubpathEngines(client, change)
   requireNodesForPacks(nodes, complete)
   const [data, guard] = await Promise.all([planData(site), planGuard(context, planned)])
@@ -148,7 +150,7 @@ async function deploy(
   for (const text of [
     ...data.warnings,
     ...guard.warnings,
-    ...(planned.isAdmin && !copy ? await sharedFolderWarnings(change, () => allSpecs(client)) : []),
+    ...shared,
     ...emptiedWarnings(planned, prepared),
     ...adoptionWarnings(prepared.desired, prepared.plan, current),
     ...movedWarnings(prepared.desired, prepared.plan, planned),
@@ -160,7 +162,7 @@ async function deploy(
     context.stderr.write(`${text}\n`)
   if (flags.on('dry-run')) {
     await reviewPlan(context, prepared)
-    context.stdout.write(planText(prepared.plan, context.pasteable))
+    context.stdout.write((copy?.dryRunText ?? '') + planText(prepared.plan, context.pasteable))
     if (planned.skipped.length > 0)
       context.stdout.write(`A dry run builds nothing. The build may change: ${planned.skipped.join(', ')}\n`)
     last.push(...data.left.map((left) => plannedLeftDataText(left, change)))

@@ -9,6 +9,8 @@ import { copyText } from './copy-text.ts'
 
 export interface CopyPlan {
   readonly text: string
+  /** what `apply` reports itself, because the cluster may still refuse it */
+  readonly dryRunText: string
   /** the volumes that have the source's data, or are about to get it */
   readonly pairs: readonly DataPair[]
   /**
@@ -25,25 +27,28 @@ export async function planCopy(context: Context, site: CopySite, services: reado
   const former = copy?.Fill.Pairs ?? []
   const { Source, AllowsOutside } = choice
   const isChanged = copy && AllowsOutside !== undefined && AllowsOutside !== copy.AllowsOutside
-  const change = isChanged
-    ? `The copy ${stack} ${AllowsOutside ? 'may' : 'may no longer'} reach what is outside it\n`
-    : ''
+  const change = (verb: 'may' | 'would'): string =>
+    isChanged ? `The copy ${stack} ${verb} ${AllowsOutside ? '' : 'no longer '}reach what is outside it\n` : ''
+  const dryRunText = change('would')
   if (Source === undefined) {
     const apply = async (): Promise<boolean> => {
       const body: CopyUpdateRequest = choice
       if (isChanged) await client.text('POST', `${copyPath(stack)}/update`, { body })
+      context.stdout.write(change('may'))
       return copy?.Fill.State === 'running'
     }
-    return { text: change, pairs: former, apply }
+    return { text: '', dryRunText, pairs: former, apply }
   }
   const ask = (more: DataFromRequest): Promise<DataFromJson> =>
     client.json<DataFromJson>('POST', copyPath(stack), { body: { ...choice, ...more }, lasts: 'long' })
   const planned = await ask({ Services: services, DryRun: true })
   return {
-    text: change + copyText(site, planned, context.clock.wallMs()),
+    text: copyText(site, planned, context.clock.wallMs()),
+    dryRunText,
     pairs: [...planned.Pairs, ...former],
     apply: async (Services) => {
       const { State, Notes } = await ask({ Services })
+      context.stdout.write(change('may'))
       for (const note of Notes) if (!planned.Notes.includes(note)) context.stdout.write(context.pasteable(`${note}\n`))
       return State !== 'kept'
     },
