@@ -87,6 +87,26 @@ t.test("the advice to share another project's folder works", OPTIONS, async (t) 
   t.equal(await user.type('cd ../player; swarmctl compose exec -T app ls /d'), 'first\nsecond')
 })
 
+t.test('after docker compose down, ports stay on their node, and no edit starts on other data', OPTIONS, async (t) => {
+  const user = new ComposeInstallation(t, 'gone', server, manager)
+  const compose = (service: string, folder: string, path: string): Readonly<Record<string, string>> => ({
+    'compose.yaml': `services: {${service}: {${BOX}, ports: ['5432:5432'],
+      volumes: [rows:/r, ./${folder}:/f, '${user.folder}-${path}:/p']}}
+volumes: {rows: {}}`,
+  })
+  user.write({ ...compose('db', 'pg', 'a'), 'pg/row': '1', '../gone-a/row': '1' })
+  await user.type('docker compose up -d; docker compose exec -T db touch /r/row; docker compose down')
+  t.match(await user.type(UP), 'gone_db opens its port 5432/tcp only on n2, as under Compose')
+
+  user.write(compose('db', 'pg', 'b'))
+  t.match(await user.attempt(`mkdir ../gone-b; ${UP}`), { code: 1, stderr: /No node has files in \S+gone-b/ })
+  await user.type(`cp ../gone-a/row ../gone-b; ${UP}`)
+
+  user.write(compose('main', 'rows', 'b'))
+  const renamed = await user.attempt(`swarmctl down -p gone; mv pg rows; ${UP}`)
+  t.match(renamed, { code: 1, stderr: 'has been renamed to ./rows, but its newer data is in the volume gone_dir-pg' })
+})
+
 t.test('the plan names an unhealthy container and a lost proxy, and how Compose retires', OPTIONS, async (t) => {
   const user = new ComposeInstallation(t, 'site', server, manager)
   const compose = (network: string, check: string): string => `services:

@@ -162,7 +162,8 @@ async function deploy(
     context.stderr.write(`${text}\n`)
   if (flags.on('dry-run')) {
     await reviewPlan(context, prepared)
-    context.stdout.write((copy?.dryRunText ?? '') + planText(prepared.plan, context.pasteable))
+    if (copy) context.stdout.write(context.pasteable(copy.dryRunText))
+    context.stdout.write(planText(prepared.plan, context.pasteable))
     if (planned.skipped.length > 0)
       context.stdout.write(`A dry run builds nothing. The build may change: ${planned.skipped.join(', ')}\n`)
     last.push(...data.left.map((left) => plannedLeftDataText(left, change)))
