@@ -4,7 +4,7 @@
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import type { Labels, ServiceSpec } from '../../src/api/spec.ts'
+import type { Labels, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { refuseDataSwitch } from '../../src/cli/commands/up/data-switches.ts'
 import {
@@ -16,6 +16,7 @@ import {
 import { folderIdOf } from '../../src/lib/files/folder-id.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
 import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
+import { ask } from '../support/api-client.ts'
 import { aNode } from '../support/objects.ts'
 import { project } from './up-project.ts'
 
@@ -188,6 +189,25 @@ t.test('up lists the VOLUMEs in use for an image that no node has, but none that
   t.same(listed(), ['/d'])
   t.match(await up('--leave-volume', 'myshop_anon-db.d.1', '--leave-volume', 'myshop_anon-db.left.1'), { exitCode: 0 })
   t.equal(listed(), undefined)
+})
+
+t.test('docker stack deploy does not put other data in place of a volume of up', async (t) => {
+  const { socket, store, spec, source } = await deployed(t, db('./pg:/d'))
+  const deploy = (Mounts: readonly MountSpec[]) => {
+    const { id, meta } = store.byName('service', 'myshop_db')!
+    const { TaskTemplate } = spec('myshop_db')
+    const body = {
+      ...spec('myshop_db'),
+      Labels: { 'com.docker.stack.namespace': 'myshop' },
+      TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...TaskTemplate?.ContainerSpec, Mounts } },
+    }
+    return ask(socket, 'POST', `/services/${id}/update?version=${meta.version}`, { body })
+  }
+  const refused = await deploy([{ Type: 'bind', Source: '/srv/myshop/pg', Target: '/d' }])
+  t.equal(refused.status, 400)
+  t.match(JSON.stringify(refused), /would now get the path .*swarmctl up -p myshop.*--leave-volume myshop_dir-pg/)
+  t.equal(source(), 'myshop_dir-pg')
+  t.match(await deploy([{ Type: 'volume', Source: 'myshop_dir-pg', Target: '/d' }]), { status: 200 })
 })
 
 t.test('an update as Docker sends it gets a warning, and a rollback none', async (t) => {

@@ -7,7 +7,14 @@ import { VOLUME } from '../settings/volumes.ts'
 import type { ServiceSpec } from '../spec.ts'
 import { FILLED_FROM_LABEL, IMAGE_VOLUME_LABEL } from '../stacks/project-files.ts'
 import { STACK_LABEL } from '../stacks/stack-plan.ts'
-import { type Place, placesOf, type Switch, switchesAfterDown, switchesOf } from '../volumes/data-places.ts'
+import {
+  type Place,
+  placesOf,
+  type Switch,
+  switchesAfterDown,
+  switchesOf,
+  switchSentence,
+} from '../volumes/data-places.ts'
 import type { VolumeJson } from '../volumes/json.ts'
 import { fileVolume, firstVolumeName, folderVolume } from '../volumes/project-names.ts'
 
@@ -23,15 +30,28 @@ export function leftByUpdate(
   volumes: readonly KnownVolume[],
   folders: readonly string[],
 ): readonly Switch[] {
-  // `up` adds this label, so a deployment that drops it is the first of another kind.
-  const { label } = SERVICE.firstStart
-  const followsUp = before.Labels?.[label] !== undefined && spec.Labels?.[label] === undefined
   return switchesOf(before, placesOf(withImageVolumesOf(before, spec)), folders).filter(
     ([{ source }]) =>
       folders.includes(source) ||
       hasFromUp(before, source, volumes) ||
-      (followsUp && source.startsWith(`${stackOf(spec)}_`)),
+      (followsUp(before, spec) && source.startsWith(`${stackOf(spec)}_`)),
   )
+}
+
+/** Whether the spec comes from the first deployment of another kind. `up` adds this label, and a change of single settings keeps it. */
+export function followsUp(before: ServiceSpec, spec: ServiceSpec): boolean {
+  const { label } = SERVICE.firstStart
+  return before.Labels?.[label] !== undefined && spec.Labels?.[label] === undefined
+}
+
+/** The refusal of a deployment that would replace this data. */
+export function leftVolumeText(spec: ServiceSpec, left: Switch): string {
+  const [{ kind, source }] = left
+  return [
+    switchSentence(spec.Name ?? '', left, 'would now get'),
+    `That ${kind === 'volume' ? 'volume' : 'mount'} is from \`swarmctl up\`. To keep the data, run in the project's folder: swarmctl up -p ${stackOf(spec)}`,
+    `To continue without that data (it is not deleted), run \`swarmctl stack deploy\` once with --leave-volume ${source}`,
+  ].join('\n')
 }
 
 /**

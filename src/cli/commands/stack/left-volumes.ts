@@ -1,12 +1,11 @@
 // Says which volumes of `up` a `stack deploy` would replace with other data.
 
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
-import { leftByCreation, leftByUpdate } from '../../../api/projects/left-project-volumes.ts'
+import { leftByCreation, leftByUpdate, leftVolumeText } from '../../../api/projects/left-project-volumes.ts'
 import type { StackPlan } from '../../../api/stacks/stack-plan.ts'
-import { placesOf, switchSentence } from '../../../api/volumes/data-places.ts'
+import { placesOf } from '../../../api/volumes/data-places.ts'
 import type { VolumeJson } from '../../../api/volumes/json.ts'
 import type { ApiClient } from '../../docker/client.ts'
-import { PROGRAM } from '../../line/program.ts'
 import type { DesiredStack } from './desired-stack.ts'
 import { stackServices } from './stack-objects.ts'
 
@@ -25,14 +24,6 @@ export async function leftVolumeTexts(
   return wanted.flatMap((spec) => {
     const before = current.find(({ Name }) => Name === spec.Name)
     const left = before ? leftByUpdate(before, spec, volumes, folders) : leftByCreation(spec, current, volumes, folders)
-    return left
-      .filter(([old]) => !mayLeave.includes(old.source))
-      .map(([old, next]) =>
-        [
-          switchSentence(spec.Name ?? '', [old, next], 'would now get'),
-          `That ${old.kind === 'volume' ? 'volume' : 'mount'} is from \`${PROGRAM} up\`. To keep the data, run in the project's folder: ${PROGRAM} up -p ${plan.Stack}`,
-          `To continue without that data (it is not deleted), run \`${PROGRAM} stack deploy\` once with --leave-volume ${old.source}`,
-        ].join('\n'),
-      )
+    return left.filter(([old]) => !mayLeave.includes(old.source)).map((one) => leftVolumeText(spec, one))
   })
 }
