@@ -371,7 +371,41 @@ t.test('a reader and a second writer join the writer if they can', async (t) => 
   t.same(movableTasks(c.store, c.service('reader')), [], 'rebalancing')
   await c.setAvailability('n3', 'pause')
   await c.force('reader')
-  t.equal((await places(c, 'reader')).split(' ').length, 2, 'a reader does not wait')
+  t.equal((await places(c, 'reader')).split(' ').length, 2, 'a reader does not wait for a mirror')
+})
+
+t.test("a reader waits for the writer's node rather than start on an empty folder", async (t) => {
+  const c = await startOnLast()
+  await contain(c, EMPTY_FOLDER, EMPTY_FOLDER, 'a')
+  await c.create('reader', spec([READ]))
+  t.equal(await places(c, 'reader'), 'n3')
+  await c.takeDown('n3')
+  await c.clock.advance(400_000)
+  t.equal(await places(c, 'reader'), '')
+  t.match(waitText(c, 'reader'), /has written to \/srv\/db on node n3, which is down: .*binds=anywhere/)
+  await c.create('free', spec([READ], 1, { 'io.swarmctl.binds': 'anywhere' }))
+  t.not(await places(c, 'free'), '')
+  await contain(c, EMPTY_FOLDER, 'a mirror', 'a')
+  t.equal(await places(c, 'reader'), 'n2')
+})
+
+t.test('a reader needs no emptied folder and no logs, and may restart where it has run', async (t) => {
+  const emptied = await startOnLast()
+  await contain(emptied, EMPTY_FOLDER, EMPTY_FOLDER, 'a')
+  await places(emptied)
+  await contain(emptied, EMPTY_FOLDER, EMPTY_FOLDER, EMPTY_FOLDER)
+  const logs = await start(spec([{ ...BIND, Target: '/var/log/db' }]), ['missing', 'missing', 'local'])
+  await places(logs)
+  for (const id of ['n1', 'n2']) await report(logs, id, 'local')
+  await contain(logs, EMPTY_FOLDER, EMPTY_FOLDER, 'a')
+  for (const c of [emptied, logs]) {
+    await c.setAvailability('n3', 'pause')
+    await c.create('reader', spec([READ]))
+    t.equal(await places(c, 'reader'), 'n1')
+  }
+  await contain(emptied, EMPTY_FOLDER, EMPTY_FOLDER, 'b')
+  await emptied.force('reader')
+  t.same([await places(emptied, 'reader'), emptied.tasks('reader').length], ['n1', 2])
 })
 
 t.test('services that are created together share a node, unless the directory is on the network', async (t) => {

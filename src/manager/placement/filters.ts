@@ -20,7 +20,7 @@ import { encryptionWait } from './encryption-wait.ts'
 import type { Filter, SharedFilter } from './filter.ts'
 import { hostPortsOf, type NodeInfo, type Room } from './node-info.ts'
 import { ownerFilter } from './owner-filter.ts'
-import { sharedBindFilter } from './shared-binds.ts'
+import { readFolderFilter, sharedBindFilter } from './shared-binds.ts'
 import { startsAfterOthers } from './slot-room.ts'
 import { writtenFilesFilter } from './written-files-filter.ts'
 
@@ -233,7 +233,8 @@ export function filtersOfSlot(view: StoreView, task: Task): readonly Filter[] {
   const roomOn: RoomOn = (info) => info.roomFor(task, isNext)
   const filters = sharedFilters(view, task, roomOn)
   // A job waits for its data even on nodes that its constraints exclude, so that reason comes first.
-  const all = [composeFolderFilter(view, task) ?? [], sharedBindFilter(view, task) ?? [], filters].flat()
+  const forData = [composeFolderFilter(view, task), sharedBindFilter(view, task), readFolderFilter(view, task)]
+  const all = [...forData.filter((filter) => filter !== undefined), ...filters]
   return withHome(all, (nodeId) => isHomeOf(view, task, nodeId)).concat(ownerFilter(view, task))
 }
 

@@ -1,7 +1,8 @@
 // Brings services together that bind the same directory, if one of them writes to it. A job must run where the writer's data is, because a
-// backup of an empty directory would succeed, unless its constraints send it elsewhere. Any other task only prefers that node, because it may
-// work with a directory of its own.
+// backup of an empty directory would succeed, unless its constraints send it elsewhere. A reader may also run where that path has files, which
+// may be a mirror. A second writer only prefers that node, because it may work with a directory of its own.
 
+import { hasFeature } from '../../api/feature-levels.ts'
 import { standInOf } from '../../api/hooks/step-job.ts'
 import {
   type BindSource,
@@ -11,6 +12,7 @@ import {
   isWithin,
   overlaps,
 } from '../../api/mounts/bind-sources.ts'
+import { dataFolders } from '../../api/mounts/data-folders.ts'
 import type { Node, Service, Task, Volume } from '../../api/objects.ts'
 import { BINDS_LABEL, labelledToStay } from '../../api/volumes/labels.ts'
 import { groupBy } from '../../lib/collections/group-by.ts'
@@ -23,6 +25,7 @@ import { slotOf } from '../tasks/mount-settings.ts'
 import { isGlobal, isJobService } from '../tasks/service-settings.ts'
 import { isDown, isLive } from '../tasks/slots.ts'
 import { closedText } from './closed-text.ts'
+import { isHomeOf } from './disk-pressure-filter.ts'
 import type { Filter } from './filter.ts'
 import type { NodeInfo } from './node-info.ts'
 
@@ -38,6 +41,8 @@ interface Need {
   readonly own: BindSource
   readonly places: readonly { readonly node: Node; readonly source: BindSource }[]
 }
+
+const NOT_AVAILABLE = 'data of a bind mount not available'
 
 /** Caches `sourcesOf`, because each placement compares its task with all services. */
 const sourcesByService = new WeakMap<Service, readonly BindSource[]>()
@@ -84,11 +89,51 @@ export function sharedBindFilter(view: StoreView, task: Task): Filter | undefine
   }
   return {
     check: ({ node }) => !unmetOn(node) && !lacksLost(node),
-    what: 'data of a bind mount not available',
-    explain: (nodes) => `data of a bind mount not available on ${countText(nodes, 'node')}`,
+    what: NOT_AVAILABLE,
+    explain: (nodes) => `${NOT_AVAILABLE} on ${countText(nodes, 'node')}`,
     reason,
     dependsOnTasks: true,
   }
+}
+
+/**
+ * Keeps a reader from nodes that have nothing where another service has its data. A node on which the slot has run passes, because the
+ * slot's other data or its pod may keep it there. If its constraints exclude the data, volumes/placement/excluded-data.ts decides.
+ */
+export function readFolderFilter(view: StoreView, task: Task): Filter | undefined {
+  if (task.nodeId || task.standsFor || !hasFeature(view.cluster(), 'folderData') || runsAsJob(view, task))
+    return undefined
+  const read = sharesOf(view, task).flatMap((share) => {
+    const [record] = share.own.holdsData ? [] : readableFolders(view, task, share)
+    return record ? { path: share.own.path, record } : []
+  })
+  if (read.length === 0) return undefined
+  const lackingOn = (node: Node): (typeof read)[number] | undefined =>
+    read.find(({ path }) => lacksContents(node, path))
+  return {
+    check: ({ node }) => !lackingOn(node) || isHomeOf(view, task, node.id),
+    what: NOT_AVAILABLE,
+    explain: (nodes) => `${NOT_AVAILABLE} on ${countText(nodes, 'node')}`,
+    reason: ({ node }) => {
+      const { spec, nodeId } = (lackingOn(node) ?? read[0]!).record
+      const home = view.get('node', nodeId)
+      const place = home ? `node ${home.description.Hostname || home.id}${closedText(home)}` : 'a node that was removed'
+      return `another service has written to ${spec.Name} on ${place}; the label ${BINDS_LABEL}=anywhere starts this one without that data`
+    },
+    dependsOnTasks: true,
+  }
+}
+
+/** The other service's folders in which the reader would find files. Logs are no data. */
+function readableFolders(view: StoreView, task: Task, { own, other, service }: Share): readonly Volume[] {
+  if (!dataFolders(slotOf(service, 1)).some(({ path }) => path === other.path)) return []
+  return view.volumesOfService(service.spec.Name ?? '').filter((record) => {
+    if (!overlaps(record.spec.Name, own.path) || !hadContents(record) || record.retiredNode) return false
+    const home = view.get('node', record.nodeId)
+    if (!home) return true
+    const hasFiles = [own, other].every(({ path }) => !lacksContents(home, path))
+    return hasFiles && !isSharedPath(home, other.path) && nodeSuitsTask(home, task)
+  })
 }
 
 function placeText({ own, places }: Need): string {

@@ -51,6 +51,7 @@ const CASES = {
   'each of two databases waits for its folder': aCase({ program: 'postgres', company: 'database' }, 'drain'),
   'a changed label of its node releases no folder': aCase({}, 'unlabel', 'add a constraint that all meet'),
   'a node resumes no task without its disk': aCase({ data: 'folder on a disk' }, 'resume without the disk'),
+  'a reader gets no empty folder in a drain': aCase({ company: 'reader', ending: 1 }, 'drain'),
   'a folder of logs ties nothing': aCase({ data: 'log folder', ending: 0 }, 'drain'),
   'a database waits for its folder below level 18': aCase(
     { program: 'postgres', isLarge: true, level: 'old' },

@@ -172,8 +172,7 @@ export class FolderLedger {
       if (this.#given.isOfCompose && isFolder(name) && !isChosen && !this.#released.has(serviceName))
         if (others.some(({ last }) => !has(found, last))) this.#breach('folder-is-shared', what)
       if (!writes) {
-        // A reader of a folder only prefers its node, unless its constraints exclude that.
-        const waits = !isFolder(name) || (ties(this.#given) && Boolean(task.spec.Placement?.Constraints?.length))
+        const waits = !isFolder(name) || (ties(this.#given) && this.#needsFiles(node, task))
         if (waits && found.length === 0 && others.length > 0) this.#breach('no-stand-in', what)
         continue
       }
@@ -191,6 +190,15 @@ export class FolderLedger {
         this.#borrowers.add(`${id} ${name}`)
       else this.#breach('own-data', `${what}, without its last one on ${own.node.name}`)
     }
+  }
+
+  /** Whether the reader of a folder has to wait rather than start on this node without files. */
+  #needsFiles(node: CaseNode, { id, serviceName, spec }: Task): boolean {
+    if (spec.Placement?.Constraints?.length) return true
+    // A folder that is written at the stop is still empty when its reader gets the next node.
+    if (this.#given.level === 'old' || this.#given.data.endsWith('stop') || this.#released.has(serviceName))
+      return false
+    return !this.#started.some((one) => one.node === node && one.task.id !== id && one.task.serviceName === serviceName)
   }
 
   #writes(node: CaseNode, task: Task, last: Write): void {
