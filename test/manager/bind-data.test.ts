@@ -408,6 +408,26 @@ t.test('a reader needs no emptied folder and no logs, and may restart where it h
   t.same([await places(emptied, 'reader'), emptied.tasks('reader').length], ['n1', 2])
 })
 
+t.test("a project's replicas share their folder, unless each node has files of its own", async (t) => {
+  const OF_UP = { 'io.swarmctl.first-start': '10m', 'io.swarmctl.image-volumes': 'keep' }
+  const EMPTY = [EMPTY_FOLDER, EMPTY_FOLDER, EMPTY_FOLDER]
+  const cases: Readonly<Record<string, readonly [ServiceSpec, readonly string[], string]>> = {
+    empty: [spec([BIND], 3, OF_UP), EMPTY, 'n1 n1 n1'],
+    'files on one node': [spec([BIND], 3, OF_UP), [EMPTY_FOLDER, 'a', EMPTY_FOLDER], 'n2 n2 n2'],
+    'files on each': [spec([BIND], 3, OF_UP), ['a', 'a', ''], 'n1 n2 n3'],
+    logs: [spec([{ ...BIND, Target: '/var/log/db' }], 3, OF_UP), EMPTY, 'n1 n2 n3'],
+    anywhere: [spec([BIND], 3, { ...OF_UP, 'io.swarmctl.binds': 'anywhere' }), EMPTY, 'n1 n2 n3'],
+    'a stack': [spec([BIND], 3), EMPTY, 'n1 n2 n3'],
+  }
+  for (const [name, [given, digests, expected]] of Object.entries(cases)) {
+    const c = await SmallCluster.start()
+    for (const id of ['n1', 'n2', 'n3']) await report(c, id, 'local')
+    await contain(c, ...digests)
+    await c.create('db', given)
+    t.equal(await places(c), expected, name)
+  }
+})
+
 t.test('services that are created together share a node, unless the directory is on the network', async (t) => {
   for (const [state, nodes] of [
     ['local', 1],

@@ -31,6 +31,7 @@ import type { NodeInfo } from '../placement/node-info.ts'
 import type { Shortlist } from '../placement/node-ranking.ts'
 import { placeTasks, replacedTasks, spreadLabels, spreadOver } from '../placement/placement.ts'
 import { nodesToRetry, rejectionsOf } from '../placement/rejections.ts'
+import { replicaPreference } from '../placement/replica-folders.ts'
 import { sharedBindPreferences, sharedPaths } from '../placement/shared-binds.ts'
 import { startsAfterOthers, tasksInSlotOf } from '../placement/slot-room.ts'
 import { type Change, type StoreView, updateTo } from '../store/types.ts'
@@ -243,6 +244,7 @@ export class PlacementPass {
           folderPreferences(this.#view, task),
           formerNodePreference(task),
           sharedBindPreferences(this.#view, task),
+          replicaPreference(this.#view, task),
           filledSourcePreference(this.#view, task),
           logPreference(this.#view, task),
           diskPreference(this.#view, task),

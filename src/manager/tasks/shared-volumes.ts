@@ -50,9 +50,13 @@ function commonMounts(spec: ServiceSpec): readonly DataMount[] {
 }
 
 function asksToShare(spec: ServiceSpec): boolean {
+  return spec.Labels?.[VOLUMES_LABEL] === 'stay' && hasReplicasOfCompose(spec)
+}
+
+/** Whether the service is of a project, so that its replicas expect the same files, as on one machine. */
+export function hasReplicasOfCompose(spec: ServiceSpec): boolean {
   const { Labels = {}, UpdateConfig } = spec
-  if (Labels[VOLUMES_LABEL] !== 'stay' || serviceKind(spec) !== 'replicated') return false
-  if (settingValue(VOLUME.emptyReplicas, Labels) === 'allow') return false
+  if (serviceKind(spec) !== 'replicated' || settingValue(VOLUME.emptyReplicas, Labels) === 'allow') return false
   // A stack file may have any one of the labels that `up` writes. A start-first service gets none for the volumes of its image.
   const hasLabelsOfUp =
     (SERVICE.firstStart.label in Labels && SERVICE.imageVolumes.label in Labels) ||
