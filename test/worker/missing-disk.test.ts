@@ -243,6 +243,21 @@ async function opened(machine: Machine): Promise<FolderDisks> {
   return disks
 }
 
+t.test('files that the disk has hidden are no copy of its data, but a later copy is', async (t) => {
+  const diskMs = new VirtualClock().wallMs()
+  const cases: Record<string, readonly [point: string, fileChangedMs: number, isAbsent: boolean]> = {
+    hidden: ['/', diskMs - 1, true],
+    copied: ['/', diskMs + 1, false],
+    'a clone in its place': ['/srv', diskMs - 1, false],
+  }
+  for (const [name, [point, fileChangedMs, isAbsent]] of Object.entries(cases)) {
+    const machine = new Machine({ hasData: true, fileSystem: { ...DISK, point: '/srv' } })
+    await opened(machine)
+    machine.found = { hasData: true, fileChangedMs, fileSystem: { ...ROOT, point } }
+    t.equal((await opened(machine)).absentAround([PATH]) !== undefined, isAbsent, name)
+  }
+})
+
 t.test('no command reads the folder until its data is given up, which outlasts a boot', async (t) => {
   const machine = new Machine(MOUNTED)
   const disks = await opened(machine)

@@ -16,6 +16,8 @@ export type FolderLook =
   | {
       /** false if the path is missing, or has nothing but directories, such as `lost+found` */
       readonly hasData: boolean
+      /** when one of its files was last written or changed (its ctime, which no copying program can keep) */
+      readonly fileChangedMs?: number | undefined
       /** that of the path, or of its nearest existing parent */
       readonly fileSystem: FileSystem
     }

@@ -7,6 +7,8 @@ import { CodedError } from '../../lib/errors.ts'
 import type { FileSystem } from './disk-access.ts'
 
 export interface DiskRecord extends FileSystem {
+  /** the wall time at which the node first found the data on this file system */
+  readonly sinceMs?: number
   /** the id of the file system on which a task has started without this one; files there are no copy of the data */
   readonly standInId?: string
   /** the replicas that have started on the folder, the latest last */

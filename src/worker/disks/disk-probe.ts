@@ -1,7 +1,7 @@
 // Finds out whether a folder of this machine has data, and on which file system it lies.
 
 import type { BigIntStats } from 'node:fs'
-import { type FileHandle, open, opendir, readFile, readlink, realpath } from 'node:fs/promises'
+import { type FileHandle, lstat, open, opendir, readFile, readlink, realpath } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { isWithin, MAX_BIND_SOURCES } from '../../api/mounts/bind-sources.ts'
 import { KeyedMutex } from '../../lib/async/keyed-mutex.ts'
@@ -24,8 +24,10 @@ const MAX_EMPTY_ENTRIES = 100
 const MAX_LINKS = 40
 const UUID_WITHIN_MS = 5_000
 
+type Contents = Omit<Exclude<FolderLook, 'failing'>, 'fileSystem'>
+
 interface Place {
-  readonly hasData: boolean
+  readonly contents: Contents
   readonly mountId: string
   readonly stats: BigIntStats
 }
@@ -67,9 +69,10 @@ export class DiskProbe implements DiskAccess {
       placeOf(path).catch(() => undefined),
     )
     if (!place) return 'failing'
-    const { hasData, mountId } = place
+    const { contents, mountId } = place
     const known = this.#known.get(path)
-    if (known?.key === keyOf(place, before) && (hasData || !hadData)) return { hasData, fileSystem: known.fileSystem }
+    if (known?.key === keyOf(place, before) && (contents.hasData || !hadData))
+      return { ...contents, fileSystem: known.fileSystem }
     // The table is read again, because the look may have waited for its turn, or caused an automount.
     const mounts = await this.#mounts()
     const mount = mounts.find(({ id }) => id === mountId)
@@ -78,7 +81,7 @@ export class DiskProbe implements DiskAccess {
     const fileSystem = fileSystemOf(mount, uuid)
     if (this.#known.size > 2 * MAX_BIND_SOURCES) this.#known.clear()
     this.#known.set(path, { key: keyOf(place, mounts), fileSystem })
-    return { hasData, fileSystem }
+    return { ...contents, fileSystem }
   }
 
   /** Looks at the same time share one reading, because each container makes the table longer. */
@@ -114,9 +117,11 @@ async function placeOf(path: string): Promise<Place> {
   try {
     const stats = await handle.stat({ bigint: true })
     const mountId = /^mnt_id:\s*(\d+)/m.exec(await readFile(`/proc/self/fdinfo/${handle.fd}`, 'utf8'))?.[1] ?? ''
-    const hasData =
-      own !== undefined && (stats.isDirectory() ? await hasFiles(`/proc/self/fd/${own.fd}`) : stats.isFile())
-    return { hasData, mountId, stats }
+    const contents =
+      own && stats.isDirectory()
+        ? await contentsOf(`/proc/self/fd/${own.fd}`)
+        : { hasData: own !== undefined && stats.isFile(), fileChangedMs: Number(stats.ctimeMs) }
+    return { contents, mountId, stats }
   } finally {
     await handle.close()
   }
@@ -140,19 +145,22 @@ function openIfPresent(path: string): Promise<FileHandle | undefined> {
  * Directories alone are no data: a new disk has `lost+found`, and the engine creates the paths of other mounts in a bare mount point.
  * A directory that a file server closes to root counts as filled, as that of a database is.
  */
-async function hasFiles(folder: string): Promise<boolean> {
+async function contentsOf(folder: string): Promise<Contents> {
   const directories = [Buffer.from(folder)]
   let count = 0
   for (const directory of directories) {
     try {
       for await (const entry of await opendir(directory, { encoding: 'latin1' })) {
-        if (entry.isFile() || entry.isSymbolicLink() || ++count > MAX_EMPTY_ENTRIES) return true
-        if (entry.isDirectory()) directories.push(Buffer.concat([directory, Buffer.from(`/${entry.name}`, 'latin1')]))
+        const path = Buffer.concat([directory, Buffer.from(`/${entry.name}`, 'latin1')])
+        if (entry.isFile() || entry.isSymbolicLink())
+          return { hasData: true, fileChangedMs: (await lstat(path).catch(() => undefined))?.ctimeMs }
+        if (++count > MAX_EMPTY_ENTRIES) return { hasData: true }
+        if (entry.isDirectory()) directories.push(path)
       }
     } catch (error) {
-      if (errorCode(error) === 'EACCES') return true
+      if (errorCode(error) === 'EACCES') return { hasData: true }
       if (errorCode(error) !== 'ENOENT') throw error
     }
   }
-  return false
+  return { hasData: false }
 }

@@ -192,8 +192,8 @@ export class FolderDisks {
 
   /** Where the folder's missing disk belongs; undefined if another one is mounted there, or if the look has failed. */
   #barePointOf(path: string): string | undefined {
-    const [point, instead] = [this.#folders.get(path)?.point, this.#foundInstead.get(path)?.point]
-    return point && instead && !isWithin(instead, point) ? point : undefined
+    const [record, instead] = [this.#folders.get(path), this.#foundInstead.get(path)]
+    return record && instead && isBare(record, instead) ? record.point : undefined
   }
 
   #recordsAround(paths: readonly string[]): readonly string[] {
@@ -236,7 +236,8 @@ export class FolderDisks {
       before?.id !== fileSystem.id || before.name !== fileSystem.name || before.point !== fileSystem.point
     // Each look moves the record to the end, so the limit drops the folder that has been out of use for longest.
     this.#folders.delete(path)
-    this.#folders.set(path, { ...before, ...fileSystem })
+    const sinceMs = (before?.id === fileSystem.id && before.sinceMs) || this.#options.clock.wallMs()
+    this.#folders.set(path, { ...before, ...fileSystem, sinceMs })
     this.#isPresent.set(path, true)
     if (this.#folders.size <= MAX_BIND_SOURCES) return
     const paths = [...this.#folders.keys()]
@@ -264,6 +265,15 @@ export class FolderDisks {
 }
 
 /** Whether the folder's data, if it has any, is not where the node has looked. */
-function isElsewhere({ hasData, fileSystem }: Exclude<FolderLook, 'failing'>, record: DiskRecord | undefined): boolean {
-  return fileSystem.id !== record?.id && (!hasData || fileSystem.id === record?.standInId)
+function isElsewhere(found: Exclude<FolderLook, 'failing'>, record: DiskRecord | undefined): boolean {
+  const { hasData, fileSystem, fileChangedMs = Infinity } = found
+  if (fileSystem.id === record?.id) return false
+  if (!hasData || fileSystem.id === record?.standInId) return true
+  // A copy is younger than its original. So these are files that the disk has hidden, such as the folder from before the disk was added.
+  return record !== undefined && isBare(record, fileSystem) && fileChangedMs < (record.sinceMs ?? 0)
+}
+
+/** Whether nothing is mounted where the disk belongs. */
+function isBare({ point }: FileSystem, instead: FileSystem): boolean {
+  return point !== undefined && point !== '/' && instead.point !== undefined && !isWithin(instead.point, point)
 }
