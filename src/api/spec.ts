@@ -355,6 +355,11 @@ export interface NodeDescription {
    * folder, and differ for a copy. A network folder with several files has only its inode number.
    */
   readonly LargeFolders?: Readonly<Record<string, string>>
+  /**
+   * The running kernel and the device of those large folders whose file system no two kernels can have mounted. They tell a cloned disk,
+   * which keeps inode numbers and creation times, from a folder that two nodes share.
+   */
+  readonly FolderDevices?: Readonly<Record<string, string>>
   /** Digests from a worker of 0.9.0. Nothing reads them, but they are hidden like `BindContents`. */
   readonly StoppedFolders?: Readonly<Record<string, string>>
   readonly FolderCopies?: Readonly<Record<string, string>>

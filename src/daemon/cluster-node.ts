@@ -239,6 +239,7 @@ export class ClusterNode {
       lookAtSources: (paths) => sources.lookAt(paths),
       digestSources: (read, unread) => contents.digestsOf(read, unread),
       largeFolders: () => ({ ...contents.largeFolders(), ...sources.largeFolders() }),
+      folderDevices: () => contents.folderDevices(),
       disks: new DiskProbe(join(directory, 'disks.json'), clock),
       images: imageCommands(new Engine(engineAddress, clock)),
       peerSockets: tlsPeerSockets(boundHost(membership), credentials, clock),

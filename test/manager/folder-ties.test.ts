@@ -126,6 +126,21 @@ t.test('an empty folder, the same small contents, shared storage, logs and `anyw
   }
 })
 
+t.test('a large folder on a cloned disk is not the same folder', async (t) => {
+  for (const [device, place] of [
+    ['boot1-2049', 'n2'],
+    ['boot2-2049', ''],
+  ] as const) {
+    const c = await startDatabase(database(), 'original')
+    for (const id of ['n1', 'n2', 'n3']) {
+      const FolderDevices = { '/srv/pg': id === 'n1' ? 'boot1-2049' : device }
+      await c.changeNode(id, ({ description }) => ({ description: { ...description, FolderDevices } }))
+    }
+    await c.setAvailability('n1', 'drain')
+    t.equal(await places(c), place, device)
+  }
+})
+
 t.test('`stay` and `backup.binds=true` tie even logs, and no constraint releases them', async (t) => {
   for (const labels of [{ 'io.swarmctl.binds': 'stay' }, { 'io.swarmctl.backup.binds': 'true' }]) {
     const c = await startDatabase(database({ labels, container: { ...WIKI, Mounts: [LOG] } }), 'empty', 'empty')

@@ -64,7 +64,7 @@ function description(value: unknown): Fields {
   return ['Hostname', 'SwarmdVersion', 'ApiAddress', 'EngineSwarm', 'Firewall', ...problems].reduce(
     withText,
     withRemovedVolumes(
-      ['BindContents', 'LargeFolders', 'StoppedFolders', 'FolderCopies'].reduce(
+      ['BindContents', 'LargeFolders', 'FolderDevices', 'StoppedFolders', 'FolderCopies'].reduce(
         withDigests,
         withMissingDisks(withBindSources(withTroubles(fields(value, 'description')))),
       ),

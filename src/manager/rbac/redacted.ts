@@ -119,6 +119,7 @@ function node(stored: Node): Node {
     BindSources: _paths,
     BindContents: _digests,
     LargeFolders: _folders,
+    FolderDevices: _devices,
     StoppedFolders: _records,
     FolderCopies: _copies,
     MissingDisks: _missing,

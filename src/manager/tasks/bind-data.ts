@@ -62,7 +62,8 @@ export function hasSuccessor(view: StoreView, { id, serviceId, slot }: Task): bo
  * that is down, its last report counts.
  */
 export function folderMark({ description }: Node, path: string): string {
-  return description.LargeFolders?.[path] ?? description.BindContents?.[path] ?? ''
+  const [identity, device] = [description.LargeFolders?.[path], description.FolderDevices?.[path]]
+  return identity && device ? `${identity} ${device}` : (identity ?? description.BindContents?.[path] ?? '')
 }
 
 /** Whether a task finds at the source on this node what another node has reported as `mark`. */

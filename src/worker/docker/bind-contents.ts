@@ -10,6 +10,7 @@ import { Mutex } from '../../lib/async/mutex.ts'
 import { decodeName, encodeName, fsPath } from '../../lib/files/byte-names.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
+import { exclusiveDeviceOf } from './exclusive-device.ts'
 
 export const MAX_COMPARED_FILES = 100
 export const MAX_COMPARED_BYTES = 1024 * 1024
@@ -30,6 +31,7 @@ interface Source {
   digest?: string
   /** set while the source is a folder that is too large for a digest */
   identity?: string | undefined
+  device?: string | undefined
   watchers: FSWatcher[]
   look?: Promise<void> | undefined
 }
@@ -78,6 +80,11 @@ export class BindContents {
     )
   }
 
+  /** The same for `NodeDescription.FolderDevices`. */
+  folderDevices(): Readonly<Record<string, string>> {
+    return Object.fromEntries([...this.#sources].flatMap(([path, { device }]) => (device ? [[path, device]] : [])))
+  }
+
   #begin(path: string, list: typeof entriesOf): Promise<void> {
     const source: Source = this.#sources.get(path) ?? { changedMs: -Infinity, watchers: [] }
     this.#sources.set(path, source)
@@ -92,7 +99,9 @@ export class BindContents {
 
   async #look(path: string, source: Source, list: typeof entriesOf): Promise<void> {
     const entries = await list(path)
-    source.identity = list === entriesOf && entries.length === 0 ? await identityOf(path) : undefined
+    const identity = list === entriesOf && entries.length === 0 ? await identityOf(path) : undefined
+    source.device = identity && (await exclusiveDeviceOf(path))
+    source.identity = identity
     const outline = outlineOf(entries)
     if (source.outline !== undefined && source.outline !== outline) this.#changed(source)
     source.outline = outline

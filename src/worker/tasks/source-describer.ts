@@ -11,6 +11,8 @@ export interface SourceReaders {
   readonly lookAtSources?: (paths: readonly string[]) => Promise<BindSourceStates>
   /** returns the node's `LargeFolders`, as `digestSources` has last found them */
   readonly largeFolders?: () => Readonly<Record<string, string>>
+  /** the same for `FolderDevices` */
+  readonly folderDevices?: () => Readonly<Record<string, string>>
   /** returns the node's `BindContents`; undefined if the node cannot tell */
   readonly digestSources?: (
     read: readonly string[],
@@ -45,8 +47,8 @@ export class SourceDescriber {
     return true
   }
 
-  async describe(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents' | 'LargeFolders'>> {
-    const { lookAtSources, digestSources, largeFolders } = this.#options
+  async describe(): Promise<Pick<NodeDescription, 'BindSources' | 'BindContents' | 'LargeFolders' | 'FolderDevices'>> {
+    const { lookAtSources, digestSources, largeFolders, folderDevices } = this.#options
     if (!lookAtSources) return {}
     const BindSources = await lookAtSources(this.#bindSources())
     const local = Object.keys(BindSources).filter((path) => BindSources[path] === 'local')
@@ -54,10 +56,12 @@ export class SourceDescriber {
       local.filter((path) => this.#comparedSources.includes(path)),
       local.filter((path) => !this.#comparedSources.includes(path) && !isSystemPath(path)),
     )
+    const FolderDevices = folderDevices?.() ?? {}
     return {
       BindSources,
       ...(BindContents && Object.keys(BindContents).length > 0 && { BindContents }),
       ...(largeFolders && Object.keys(BindSources).length > 0 && { LargeFolders: largeFolders() }),
+      ...(Object.keys(FolderDevices).length > 0 && { FolderDevices }),
     }
   }
 

@@ -11,6 +11,8 @@ import { silentLog } from '../../../src/lib/log.ts'
 import { SystemClock } from '../../../src/lib/time/clock.ts'
 import { DiskProbe } from '../../../src/worker/disks/disk-probe.ts'
 import { FolderDisks } from '../../../src/worker/disks/folder-disks.ts'
+import { BindContents } from '../../../src/worker/docker/bind-contents.ts'
+import { VirtualClock } from '../../sim/world/virtual-clock.ts'
 
 const LOOK_WITHIN_MS = 120_000
 t.setTimeout(900_000)
@@ -62,6 +64,25 @@ t.test('a running worker tells two disks apart that follow each other on one dev
   t.ok(await awaited('umount mnt; mount -o loop b mnt', 'mnt', disks))
   t.notOk(await awaited('echo 1 >mnt/rows', 'mnt', disks), 'a copy with data counts')
   t.ok(await awaited('umount mnt', 'mnt', disks), 'and is awaited from then on')
+})
+
+t.test('the old folder under a disk is no copy of its data, but one that is made later is', async (t) => {
+  const { awaited } = machine(t)
+  t.notOk(await awaited('echo old >mnt/rows'))
+  t.notOk(await awaited(`${make('ext4', 'a')}; mount -o loop a mnt; echo new >mnt/rows`))
+  t.ok(await awaited('umount mnt'))
+  t.notOk(await awaited('mount -o loop a other; rm mnt/rows; cp -a other/rows mnt'))
+})
+
+t.test('a large folder has the inode of its clone, but another device', async (t) => {
+  const { awaited, root } = machine(t)
+  const fill = `${make('ext4', 'a')}; mount -o loop a mnt; truncate -s 2M mnt/rows; umount mnt`
+  await awaited(`${fill}; cp a b; mount -o loop a mnt; mount -o loop b other; ln -s mnt same`)
+  const contents = new BindContents(new VirtualClock(), () => {})
+  await contents.digestsOf(['mnt', 'same', 'other'].map((name) => join(root, name)))
+  t.equal(new Set(Object.values(contents.largeFolders())).size, 1)
+  const [own, same, clone] = Object.values(contents.folderDevices())
+  t.same([own === same, own === clone], [true, false])
 })
 
 t.test('a missing folder or file is judged by its nearest parent, also on a larger clone', async (t) => {
