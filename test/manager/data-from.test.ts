@@ -13,11 +13,13 @@ import { changedObjects } from '../../src/manager/audit/audited-objects.ts'
 import { fillCopy } from '../../src/manager/control/copies/data-from.ts'
 import { deployRelease } from '../../src/manager/control/stacks/store-release.ts'
 import { storingCopy } from '../../src/manager/store/stack-record.ts'
+import { isRunning } from '../../src/manager/tasks/slots.ts'
 import { copyOf } from '../../src/manager/tasks/stack-copies.ts'
 import { storingMovedIn } from '../../src/manager/volumes/records/compose-folder-edits.ts'
 import { aCopy } from '../support/a-copy.ts'
 import { CALLER, shopJob } from './support/released-stack.ts'
 import { RestoreCluster } from './support/restore-cluster.ts'
+import { waitText } from './support/volume-cluster.ts'
 
 const LATEST = { AgoMs: 0 }
 
@@ -134,6 +136,39 @@ t.test('a migration that has completed runs again on replaced data, and only the
     runs.push(c.store.list('task').filter(({ serviceName }) => serviceName === 'staging_migrate').length)
   }
   t.same(runs, [1, 1, 2, 2])
+  t.match(release(), { state: 'live' })
+})
+
+t.test('no service starts on replaced data before its migration and its pre_start steps have run', async (t) => {
+  const { r, c, fill, deploy, release } = await start(t)
+  const TaskTemplate = { ContainerSpec: { Image: 'exit-500' }, RestartPolicy: { Condition: 'none' } } as const
+  const labelled = (spec: ServiceSpec, Labels: object): ServiceSpec => ({
+    ...spec,
+    Labels: { ...spec.Labels, ...Labels },
+  })
+  const specs = [
+    { ...service('staging', 'migrate', []), TaskTemplate },
+    labelled(STAGING[0]!, { 'io.swarmctl.pre-start': JSON.stringify([{ image: 'exit-500' }]) }),
+    labelled(STAGING[1]!, { 'io.swarmctl.depends-on': 'staging_migrate:completed' }),
+  ]
+  const running = (): readonly string[] =>
+    c.store
+      .list('task')
+      .flatMap((one) => (isRunning(one) && one.serviceName.startsWith('staging') ? one.serviceName : []))
+      .sort()
+  await fill(LATEST)
+  await deploy(specs)
+  await r.settle()
+  await fill({ ...LATEST, Replace: true })
+  await r.settle()
+  t.same(running(), [])
+  t.match(
+    waitText(c, c.store.byName('service', 'staging_web')!.id),
+    'the migration staging_migrate to run on the data of shop: deploy staging again',
+  )
+  await deploy(specs)
+  await r.settle()
+  t.same(running(), ['staging_db', 'staging_web'])
   t.match(release(), { state: 'live' })
 })
 

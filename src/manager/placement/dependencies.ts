@@ -18,7 +18,10 @@ import { hasZeroReplicas, isGlobal, jobSize } from '../tasks/service-settings.ts
 import { hasEnded, isInvalidNode, isRunning } from '../tasks/slots.ts'
 import { tasksSinceStop, withoutTasksBeforeStop } from '../tasks/stopped-service.ts'
 import { isGivenUp } from './failed-dependency.ts'
+import { refillWait } from './refill-wait.ts'
 import { silentServer } from './silent-server.ts'
+
+const REFILL_POLL_MS = 1_000
 
 export interface Waiting {
   /** text for users: "waiting for service st_db to be healthy" */
@@ -26,7 +29,7 @@ export interface Waiting {
   readonly wait: TaskWait
   /** names of the services that have to become ready first */
   readonly services: readonly string[]
-  /** when a server that does not listen is no longer awaited, which no event announces */
+  /** when to look again, if no event announces the end of the wait */
   readonly againAtMs?: number
 }
 
@@ -37,7 +40,10 @@ export function waitsFor(view: StoreView, service: Service | undefined, nowMs: n
   const needed = dependenciesInForce(view, service)
   const unmet = unmetDependencies(view, service, needed)
   const missing = unmet.length > 0 ? unmet : missingOwner(view, service)
-  return missing.length > 0 ? waitingFor(missing) : waitsForPorts(view, service.spec, needed, nowMs)
+  if (missing.length > 0) return waitingFor(missing)
+  const refill = refillWait(view, service, (name) => !dependsOn(view, name, service.spec.Name ?? ''))
+  if (refill) return { ...refill, services: [], againAtMs: nowMs + REFILL_POLL_MS }
+  return waitsForPorts(view, service.spec, needed, nowMs)
 }
 
 /** Returns the wait for those of the dependencies that are healthy, but do not listen yet; undefined if there is none. */
