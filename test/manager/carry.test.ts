@@ -8,6 +8,7 @@ import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import type { CarryJson, CheckedSides } from '../../src/api/volumes/carry.ts'
 import { keptName } from '../../src/api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
+import { firstLineage } from '../../src/api/volumes/lineage.ts'
 import { formatTime, parseTime } from '../../src/lib/time/clock.ts'
 import { removeService } from '../../src/manager/control/services/services.ts'
 import { startService, stopService } from '../../src/manager/control/services/stop-service.ts'
@@ -15,13 +16,15 @@ import { carryData, planCarries } from '../../src/manager/control/stacks/carry-d
 import { noteMovedIn } from '../../src/manager/control/stacks/moved-in.ts'
 import { dismissNotices } from '../../src/manager/control/volumes/dismiss-notices.ts'
 import type { MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
+import { newHistory } from '../../src/manager/membership/new-history.ts'
 import { outdatedFolderProblems } from '../../src/manager/problems/outdated-folders.ts'
 import { foldersOfStack } from '../../src/manager/tasks/compose-folders.ts'
 import { isLeftByCarry } from '../../src/manager/volumes/records/leftovers.ts'
 import { outdatedFolderChanges, sourceQueries } from '../../src/manager/volumes/survey/outdated-folders.ts'
+import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
 import { controlOf, database, FOLDER, startDatabase } from './support/database-cluster.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
-import { places, random, waitText } from './support/volume-cluster.ts'
+import { places, random, record, waitText } from './support/volume-cluster.ts'
 
 const Labels = { [STACK_LABEL]: 'shop' }
 const VOLUME: MountSpec = { Type: 'volume', Source: 'shop_dir-pg', Target: '/data', VolumeOptions: { Labels } }
@@ -93,6 +96,29 @@ t.test('no task starts on a volume that an old client has put in place of the fo
   await t.rejects(carry(c, [TO_VOLUME], failing('carry')))
   t.equal(await startOn(c, VOLUME), '')
   t.match(waitText(c), 'mounts the volume shop_dir-pg, whose data is in /srv/pg now')
+})
+
+t.test('a restored cluster learns from the volume that its folder has been carried', async (t) => {
+  const cases = {
+    'written later': [60_000, 'db', ''],
+    'written before': [-60_000, 'db', 'n1'],
+    'never used': [60_000, '', 'n1'],
+  } as const
+  for (const [name, [afterMs, service, place]] of Object.entries(cases)) {
+    const c = await startDatabase()
+    await t.rejects(carry(c, [TO_VOLUME], failing('carry')))
+    const writtenAt = formatTime(parseTime(record(c, 'n1', '/srv/pg').usedAt) + afterMs)
+    const lineage = { ...firstLineage('shop_dir-pg', 's'), writers: service ? [{ service, slot: 1 }] : [], writtenAt }
+    const volume = { name: 'shop_dir-pg', stamp: 's', storage: 'plain', labels: Labels, sizeBytes: 9, lineage }
+    const call = async (nodeId: string) => ({ volumes: nodeId === 'n1' ? [volume] : [], copies: [] })
+    for (const transaction of newHistory(c.store, 'restored')) await c.write(transaction)
+    const surveyor = new Surveyor({ ...c.context(random), commands: { call } as never })
+    for (const id of ['n1', 'n2', 'n3']) await request(c, surveyor.survey(id, 0, new AbortController().signal))
+    t.equal(await startOn(c, FOLDER), place, name)
+    if (place) continue
+    t.match(waitText(c), 'mounts /srv/pg, whose data is in the volume shop_dir-pg now')
+    t.equal(await startOn(c, VOLUME), 'n1')
+  }
 })
 
 t.test('after a failed copy, the service goes on with the source', async (t) => {

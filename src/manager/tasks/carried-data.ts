@@ -13,14 +13,12 @@ import { slotOf } from './mount-settings.ts'
 
 /** Names the outdated side that the slot mounts, and where its data is now; undefined if it mounts none. */
 export function outdatedSide(view: StoreView, slot: SlotSpec): string | undefined {
-  const stack = slot.serviceLabels[STACK_LABEL]
+  const stack = slot.serviceLabels[STACK_LABEL] ?? ''
   const folders = foldersOfStack(view, stack)
-  // A client of 0.9.0 knows no carry, and would put an empty volume in the folder's place.
-  const volumeOf = ({ Name, IsFile, Volume }: ComposeFolder): string =>
-    Volume || `${stack}_${(IsFile ? fileVolume : folderVolume)(Name)}`
   const isLeft = (folder: ComposeFolder): boolean => {
     const { Path, Volume = '', IsInVolume, CarriedAt } = folder
-    if (!IsInVolume) return dataMounts(slot).some(({ name }) => name === volumeOf(folder))
+    // A client of 0.9.0 knows no carry, and would put an empty volume in the folder's place.
+    if (!IsInVolume) return dataMounts(slot).some(({ name }) => name === volumeOf(stack, folder))
     if (!CarriedAt) return false
     // Whoever removes the volume gives its data up.
     return bindSources(slot).some(({ path }) => isWithin(path, Path)) && view.volumesNamed(Volume).length > 0
@@ -29,7 +27,12 @@ export function outdatedSide(view: StoreView, slot: SlotSpec): string | undefine
   if (!left) return undefined
   return left.IsInVolume
     ? `${left.Path}, whose data is in the volume ${left.Volume} now`
-    : `the volume ${volumeOf(left)}, whose data is in ${left.Path} now`
+    : `the volume ${volumeOf(stack, left)}, whose data is in ${left.Path} now`
+}
+
+/** The volume that has the folder's data after a carry. */
+export function volumeOf(stack: string, { Name, IsFile, Volume }: ComposeFolder): string {
+  return Volume || `${stack}_${(IsFile ? fileVolume : folderVolume)(Name)}`
 }
 
 export function outdatedSideOf(view: StoreView, spec: ServiceSpec | undefined): string | undefined {

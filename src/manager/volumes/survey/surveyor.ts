@@ -27,6 +27,7 @@ import { imageChanges } from '../claims/claimed-images.ts'
 import { withKnownImageVolumes } from '../claims/image-volume-tasks.ts'
 import { historyOf, isUnheard } from '../records/history.ts'
 import { isImported, trackedMounts } from '../records/volume-users.ts'
+import { foundCarries } from './found-carries.ts'
 import { foundFolders } from './found-folders.ts'
 import { parseInventory } from './inventory.ts'
 import { outdatedFolderChanges, sourceQueries } from './outdated-folders.ts'
@@ -99,7 +100,11 @@ export class Surveyor {
     const listed = parseInventory(await commands.call(nodeId, command, signal))
     if (isUnheard(view, nodeId))
       await proposeCurrent(this.#options, () => {
-        const found = foundFolders(view, nodeId, listed.folderWriters ?? [], { nowMs: clock.wallMs(), random })
+        const context = { nowMs: clock.wallMs(), random }
+        const found = [
+          ...foundFolders(view, nodeId, listed.folderWriters ?? [], context),
+          ...foundCarries(view, listed.volumes, context),
+        ]
         return found.length > 0 ? found : undefined
       })
     const inventory = { ...listed, copies: listed.copies.filter(({ id }) => !isDownloadId(id)) }
