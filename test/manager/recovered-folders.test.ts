@@ -139,6 +139,15 @@ t.test('status names the files that the backup has replaced, and the way back', 
   t.equal(status(r), '')
 })
 
+t.test('status names the files of an old machine that joins after its folder was restored', async (t) => {
+  const r = await recovered(t, {})
+  await r.addNode('m2')
+  t.equal(status(r), '')
+  await report(r, 'm2')
+  t.match(status(r), `m2 has files at ${PATH} that the recovered cluster does not use`)
+  t.match(status(r), `volume use 'm2/${PATH}'`)
+})
+
 t.test('a machine with a former host name gets the folder that it has had', async (t) => {
   const r = await recovered(t, THREE, undefined, 'n3')
   t.equal(r.marks('m1', PATH), 'a@n3')

@@ -1,5 +1,6 @@
 // Volumes whose data is gone or in doubt, and volumes that lack the copies that their service asks for.
 
+import { REPOSITORY_ID } from '../../api/backups/records.ts'
 import type { Volume } from '../../api/objects.ts'
 import type { HintJson, ProblemJson } from '../../api/observe/problems.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
@@ -11,12 +12,20 @@ import { parseTime } from '../../lib/time/clock.ts'
 import { ageMs } from '../loop/waits.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
+import { folderMark, hasSameFolder, lacksContents } from '../tasks/bind-data.ts'
 import { slotsUsing } from '../tasks/default-folders.ts'
 import { newerWayWords, passedOverWay } from '../volumes/advice/newer-way.ts'
 import { hasOutdatedCopy, volumeProblems } from '../volumes/advice/problems.ts'
 import { isLeftByCarry, recoveredOver } from '../volumes/records/leftovers.ts'
 import { rivalsOf } from '../volumes/records/lines.ts'
-import { nodeName, recoveryText, toSecond, volumeReference } from '../volumes/records/volume-texts.ts'
+import {
+  inlineCommand,
+  nodeName,
+  nodeReference,
+  recoveryText,
+  toSecond,
+  volumeReference,
+} from '../volumes/records/volume-texts.ts'
 import { isInService, isLost, settingsOf } from '../volumes/records/volume-users.ts'
 import { command, type Finding, isRecent, VIEWER } from './problem.ts'
 
@@ -50,6 +59,7 @@ export function problemsOfVolumes(view: StoreView, nowMs: number): readonly Prob
         `volume/${id}/recovery`,
         recovered(view, volume, nowMs) ?? leftover(view, volume, nowMs) ?? leftoverFolder(view, volume, nowMs),
       ),
+      ...listed(`volume/${id}/elsewhere`, folderElsewhere(view, volume, nowMs)),
     ]
   })
 }
@@ -217,6 +227,29 @@ function leftoverFolder(view: StoreView, volume: Volume, nowMs: number): Finding
     Advice: `To use them instead of the backup, run \`${exchange}\` on that node${restarts.join('')}. Then, or to keep the backup, dismiss this warning.`,
     Command: command('volume', 'dismiss', volumeReference(view, volume)),
     Since: at,
+  }
+}
+
+/** An old machine that joins after its folder was restored on another one. Its files stay under their name, so nothing else shows them. */
+function folderElsewhere(view: StoreView, { spec, restored, nodeId }: Volume, nowMs: number): Finding | undefined {
+  const [home, recovery] = [view.get('node', nodeId), view.get('repository', REPOSITORY_ID)?.recovery]
+  if (!home || !restored || !recovery || parseTime(restored.takenAt) > parseTime(recovery.at)) return undefined
+  const path = spec.Name
+  const node = view
+    .list('node')
+    .filter(({ id, meta }) => isRecent(meta.createdAt, nowMs) && !view.volumeAt(id, path))
+    .filter((one) => one.description.BindContents?.[path] !== undefined && !lacksContents(one, path))
+    .find((one) => !hasSameFolder(one, { path, isCreated: false }, folderMark(home, path)))
+  if (!node) return undefined
+  const use = inlineCommand('volume', 'use', `${nodeReference(view, node.id)}/${path}`)
+  return {
+    Kind: 'volume',
+    Severity: 'warning',
+    Summary: `node ${nodeName(view, node.id)} has files at ${path} that the recovered cluster does not use`,
+    Cause: `the backup of that folder was restored on node ${nodeName(view, nodeId)}; these files may be newer`,
+    Advice: `To use them instead, scale the folder's services to 0, and run ${use}. This warning ends an hour after the node has joined.`,
+    Command: command('volume', 'ls'),
+    Since: node.meta.createdAt,
   }
 }
 
