@@ -75,6 +75,21 @@ t.test("backups leave out a copy's volumes and folders without an alarm, until i
   t.match(nodes.stores.join(), /(?=.*shop_data)(?=.*\/srv\/uploads)/)
 })
 
+t.test('a promotion is backed up at once, without a second read of other stacks', async (t) => {
+  const { shop, cluster, nodes, backUp, addVolume, run } = await startBackups(t, '@yearly')
+  await mark(shop)
+  await shop.deploy([shopService('shop_web', 'ok')])
+  await addVolume('n1', 'shop_data', { spec: { Name: 'shop_data', Labels: OWN } })
+  await addVolume('n1', 'other')
+  await backUp()
+  await promote(shop)
+  await cluster.clock.advance(120_000)
+  t.match(nodes.stores, [/other/, /shop_data/])
+  const { id } = run()
+  await cluster.clock.advance(120_000)
+  t.match([nodes.stores.length, run()], [2, { id, cause: 'promotion', hasFailed: false }])
+})
+
 t.test(
   'status has a hint for a copy, and a problem only if it lacks its data, which also bars the promotion',
   async (t) => {

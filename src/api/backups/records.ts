@@ -100,8 +100,11 @@ export interface BackupRun {
   readonly id: string
   /** Orders the snapshots without a clock: it is above the numbers of all earlier runs. 0 until the run has read the repository. */
   readonly number: number
-  /** A `retry` follows a failed run. It stores the volumes that have failed, and if that succeeds, the others of their stacks. */
-  readonly cause: 'user' | 'schedule' | 'retry'
+  /**
+   * A `retry` follows a failed run. It stores the volumes that have failed, and if that succeeds, the others of their stacks. A `promotion`
+   * completes the last run too, by the volumes of a stack that is no copy any more.
+   */
+  readonly cause: 'user' | 'schedule' | 'retry' | 'promotion'
   /** how many runs in a row have failed since the last one that a user or the schedule started */
   readonly retries: number
   /** The run needs a snapshot of each volume that was taken at this index of the store, or later. */
@@ -121,6 +124,8 @@ export interface BackupRun {
   readonly hasFailed: boolean
   readonly steps: { readonly [Name in StepName]?: StepResult }
   readonly reads?: readonly StackRead[] | undefined
+  /** the stacks that are copies in the state that it has stored */
+  readonly copies?: readonly string[] | undefined
 }
 
 /** A run's work on the volumes of one stack. */

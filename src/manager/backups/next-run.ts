@@ -1,4 +1,4 @@
-// Decides when the next run starts: at a user's request, by the schedule, or as the retry of a failed run.
+// Decides when the next run starts: at a user's request, by the schedule, as the retry of a failed run, or after `stack promote`.
 
 import type { BackupRun, RepositoryRecord } from '../../api/backups/records.ts'
 import type { Repository } from '../../api/objects.ts'
@@ -9,6 +9,7 @@ import { nextDueMs } from '../cron/due-times.ts'
 import type { ReconcileContext } from '../loop/controller.ts'
 import { endOfWait, isFromTheFuture } from '../loop/waits.ts'
 import type { StoreView } from '../store/types.ts'
+import { copyOf } from '../tasks/stack-copies.ts'
 import { historyOf } from '../volumes/records/history.ts'
 
 /** A run replaces the results of the last one, so a client that follows the last one gets this long to read them. */
@@ -29,10 +30,17 @@ export function nextRun(view: StoreView, repository: Repository, nowMs: number):
   const after = (delayMs: number): number => (run?.endedAt ? endOfWait(parseTime(run.endedAt), delayMs, nowMs) : 0)
   if (requestedRunId) return { cause: 'user', atMs: after(GAP_MS) }
   const dueMs = scheduledMs(view, repository, nowMs)
+  if (dueMs !== undefined && dueMs > nowMs && run?.hasFailed === false && hasPromotedStack(view, run))
+    return { cause: 'promotion', atMs: after(GAP_MS) }
   const retryMs = run?.hasFailed ? after(backoffMs(RETRY_MS, run.retries)) : Infinity
   if (dueMs !== undefined && dueMs <= Math.max(retryMs, nowMs))
     return { cause: 'schedule', atMs: Math.max(dueMs, after(GAP_MS)) }
   return retryMs < Infinity ? { cause: 'retry', atMs: retryMs } : undefined
+}
+
+/** No backup has the data of such a stack, and a restore of the cluster would make it a copy again. */
+function hasPromotedStack(view: StoreView, { copies = [] }: BackupRun): boolean {
+  return copies.some((stack) => !copyOf(view, stack) && view.servicesOfStack(stack).length > 0)
 }
 
 /** The first due time that no run has served. */
@@ -51,6 +59,7 @@ export function startedRun(
   { nowMs, random }: ReconcileContext,
 ): Partial<RepositoryRecord> {
   const failed = cause === 'retry' ? last : undefined
+  const completed = cause === 'promotion' ? last : failed
   const own = last?.history === historyOf(view) ? last : undefined
   const previous = own?.number ? { id: own.id, number: own.number, startedAt: own.startedAt } : own?.previous
   const run: BackupRun = {
@@ -58,7 +67,7 @@ export function startedRun(
     number: 0,
     cause,
     retries: failed ? failed.retries + 1 : 0,
-    fromIndex: failed?.fromIndex ?? view.index,
+    fromIndex: completed?.fromIndex ?? view.index,
     history: historyOf(view),
     ...(previous && { previous }),
     ...(requestedRunId && requestedRepair && { repair: requestedRepair }),
@@ -67,5 +76,10 @@ export function startedRun(
     hasFailed: false,
     steps: {},
   }
-  return { run, requestedRunId: undefined, requestedRepair: undefined, servedUntilMs: failed ? servedUntilMs : nowMs }
+  return {
+    run,
+    requestedRunId: undefined,
+    requestedRepair: undefined,
+    servedUntilMs: completed ? servedUntilMs : nowMs,
+  }
 }

@@ -155,6 +155,8 @@ export class Run {
   }
 
   async #step(name: StepName): Promise<void> {
+    const stacks = name === 'state' ? this.#options.view.list('stack') : []
+    const copies = stacks.flatMap((stack) => (stack.copy ? stack.name : []))
     let result: StepResult
     try {
       result = { hasFailed: false, message: (await this.#options.steps[name]?.(this.#context())) ?? '' }
@@ -168,6 +170,7 @@ export class Run {
     await this.#change((run) => ({
       steps: { ...run.steps, [name]: result },
       hasFailed: run.hasFailed || result.hasFailed,
+      ...(copies.length > 0 && { copies }),
     }))
   }
 
