@@ -6,8 +6,11 @@ import type { ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { CodedError } from '../../src/lib/errors.ts'
 import { parseTime, sleep } from '../../src/lib/time/clock.ts'
+import { createNetwork } from '../../src/manager/control/networks/networks.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { startBackups } from './support/backup-cluster.ts'
+import { database } from './support/database-cluster.ts'
 import { after, shopJob, shopService } from './support/released-stack.ts'
 import { stepped, stepRuns } from './support/stepped-stack.ts'
 
@@ -93,6 +96,32 @@ t.test('a long first read holds a release for a minute, and a stack is read agai
   t.match(shown(), ['n1/a pending the migration web has run since its snapshot, so its stack is read again at the end'])
   t.match(await ended(id), { hasFailed: false })
   t.equal(nodes.stores.length, 7)
+})
+
+t.test("a migration outdates the volume of another stack's database, if the two share a network", async (t) => {
+  for (const [network, reads] of [
+    ['back', 2],
+    ['front', 1],
+  ] as const) {
+    const { shop, cluster, nodes, addVolume, request, ended } = await startBackups(t)
+    for (const Name of ['back', 'front']) await shop.request((context) => createNetwork(context, { Name }))
+    const Mounts = [{ Type: 'volume', Source: 'pg', Target: '/var/lib/postgresql/data' }] as const
+    const db = database({ stack: 'pg', container: { Mounts } })
+    const Networks = [{ Target: cluster.store.byName('network', 'back')!.id }]
+    await cluster.create('db', { ...db, TaskTemplate: { ...db.TaskTemplate, Networks } })
+    await cluster.clock.advance(10_000)
+    await cluster.write([updated(cluster.store.volumesNamed('pg')[0]!, { presence: 'present', stamp: 's' })])
+    await addVolume('n3', 'slow')
+    nodes.before = (nodeId, { kind }) =>
+      nodeId === 'n3' && kind === 'store-volumes' ? sleep(cluster.clock, 5 * MINUTE_MS) : undefined
+    const id = await request()
+    await cluster.clock.advance(10_000)
+    await shop.submit([
+      stepped('web', 'ok', { TaskTemplate: { Networks: [{ Target: network }] } }, [{ image: 'exit-500' }]),
+    ])
+    t.match(await ended(id), { hasFailed: false })
+    t.equal(nodes.stores.filter((one) => one.includes('pg')).length, reads, network)
+  }
 })
 
 t.test('no release waits that has no migration, nor a rollback, nor any once backups are off', async (t) => {

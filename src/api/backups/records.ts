@@ -135,7 +135,7 @@ export interface StackRead {
   readonly count: number
   /** A snapshot from before this index of the store does not count. 0 as long as `fromIndex` is enough. */
   readonly index: number
-  /** All stacks that use the volumes. Their releases begin no migration for `holdMs` after `heldAt`, or until the state is stored. */
+  /** All stacks that may migrate the volumes. Their releases begin no migration for `holdMs` after `heldAt`, or until the state is stored. */
   readonly heldStacks: readonly string[]
   readonly heldAt: string
   readonly holdMs: number

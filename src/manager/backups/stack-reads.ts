@@ -11,7 +11,7 @@ import { endOfHold } from '../tasks/backup-hold.ts'
 import { recordedStacks } from '../volumes/records/volume-users.ts'
 import { coverageOf } from './coverage.ts'
 import { stacksOf } from './match-snapshots.ts'
-import { stackMigratedSince } from './migrated-since.ts'
+import { migratingStacks, stackMigratedSince } from './migrated-since.ts'
 import { backupOf } from './repository.ts'
 
 /** The first read may have to upload everything, and releases shall not wait for that. */
@@ -63,7 +63,7 @@ export function begunRead(
 ): StackRead {
   const count = (readOf(run, batch.stack)?.count ?? 0) + 1
   return {
-    ...held(batch, count === 1 ? FIRST_HOLD_MS : LATER_HOLD_MS, nowMs),
+    ...held(view, batch, count === 1 ? FIRST_HOLD_MS : LATER_HOLD_MS, nowMs),
     count,
     index: isOutdated ? view.index : 0,
   }
@@ -86,9 +86,9 @@ export function widenedRead(view: StoreView, run: BackupRun, batch: Batch): Stac
 }
 
 /** The record that keeps a further migration from starting while the run waits for one; undefined if the present one does that. */
-export function awaitedRead(run: BackupRun, batch: Batch, nowMs: number): StackRead | undefined {
+export function awaitedRead(view: StoreView, run: BackupRun, batch: Batch, nowMs: number): StackRead | undefined {
   const read = readOf(run, batch.stack)
-  const next = { count: 0, index: 0, ...read, ...held(batch, FIRST_HOLD_MS, nowMs) }
+  const next = { count: 0, index: 0, ...read, ...held(view, batch, FIRST_HOLD_MS, nowMs) }
   return read && lasts(read, nowMs) && read.heldStacks.length >= next.heldStacks.length ? undefined : next
 }
 
@@ -108,7 +108,14 @@ function lasts(read: StackRead, nowMs: number): boolean {
   return endOfHold(read, nowMs) - nowMs > RENEWAL_MS
 }
 
-function held({ stack, volumes }: Batch, holdMs: number, nowMs: number): Omit<StackRead, 'count' | 'index'> {
-  const heldStacks = [...new Set([stack, ...volumes.flatMap(recordedStacks)])].filter(Boolean).sort(compareText)
+function held(
+  view: StoreView,
+  { stack, volumes }: Batch,
+  holdMs: number,
+  nowMs: number,
+): Omit<StackRead, 'count' | 'index'> {
+  const heldStacks = [...new Set([stack, ...volumes.flatMap((volume) => migratingStacks(view, volume))])]
+    .filter(Boolean)
+    .sort(compareText)
   return { stack, heldStacks, heldAt: formatTime(nowMs), holdMs }
 }

@@ -130,7 +130,7 @@ export class VolumePasses {
     })
     const freed = (stalled.size > 0 && run.reads?.filter(({ stack }) => !held.some((one) => one.stack === stack))) || []
     await this.#note(
-      ...held.map((batch) => awaitedRead(run, batch, clock.wallMs())),
+      ...held.map((batch) => awaitedRead(view, run, batch, clock.wallMs())),
       ...freed.map((read) => loosenedRead(view, read, clock.wallMs())),
     )
   }

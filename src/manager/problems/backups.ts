@@ -19,7 +19,7 @@ import { type UnstoredMount, unstoredMounts } from '../backups/unstored-mounts.t
 import { backupTiming } from '../cron/backup-timing.ts'
 import { nextDueMs } from '../cron/due-times.ts'
 import { ageMs } from '../loop/waits.ts'
-import { wholeView } from '../rbac/scoped-view.ts'
+import { redactedText, wholeView } from '../rbac/scoped-view.ts'
 import { withoutValues } from '../rbac/shown-texts.ts'
 import type { StoreView } from '../store/types.ts'
 import { defaultUsers, isDefaultFolder } from '../tasks/default-folders.ts'
@@ -73,7 +73,9 @@ export function backupProblems(view: StoreView, nowMs: number): readonly Problem
     const missed = missedAt(stored?.takenAt ?? meta.createdAt)
     if (!missed && !failure) return []
     const summary = `the backup of ${isFolder(spec.Name) ? 'folder' : 'volume'} ${spec.Name} ${missed ? 'is overdue' : 'has failed'}`
-    return [{ ...about, Stack: stackOf(volume), ...unfinished(summary, missed, failure, last) }]
+    // The message may name the migration of another stack.
+    const shown = failure && { ...failure, message: redactedText(view, failure.message) }
+    return [{ ...about, Stack: stackOf(volume), ...unfinished(summary, missed, shown, last) }]
   })
   return [...(repositoryOf(view) ? ofRepository(view, repository, clusterMissedAt, nowMs) : []), ...ofVolumes]
 }
