@@ -206,6 +206,18 @@ t.test(
   },
 )
 
+t.test('a removed machine is known by its large folder when it joins again after a boot', async (t) => {
+  const c = await startDatabase(database(), 'copy')
+  const boots = (id: string, device: string) =>
+    c.changeNode(id, ({ description }) => ({ description: { ...description, FolderDevices: { '/srv/pg': device } } }))
+  await boots('n1', 'boot1-2049')
+  await retire(c, 'n1', true)
+  t.equal(await places(c), '')
+  await boots('n3', 'boot2-2049')
+  await finds(c, 'n3', 'original')
+  t.equal(await places(c), 'n3')
+})
+
 t.test(
   'an emptied folder ties nothing after `node rm --force`, unless its node cannot tell a missing disk',
   async (t) => {

@@ -8,7 +8,7 @@ import { bytesSize } from '../../lib/go-text/units.ts'
 import type { Random } from '../../lib/random.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import type { StoreView } from '../store/types.ts'
-import { folderMark } from '../tasks/bind-data.ts'
+import { folderMark, lastingMark } from '../tasks/bind-data.ts'
 import { isDefaultFolder, slotsUsing } from '../tasks/default-folders.ts'
 import { inlineCommand, nodeName, toSecond } from '../volumes/records/volume-texts.ts'
 import { isKept, tasksMounting, usersOf } from '../volumes/records/volume-users.ts'
@@ -193,7 +193,7 @@ function directoryNotices(view: StoreView, volume: Volume): readonly string[] {
 /** A replica does not wait for a folder if a new node has the same small contents. */
 function withLastMark(view: StoreView, volume: Volume): Volume {
   const node = view.get('node', volume.nodeId)
-  const lastMark = node && folderMark(node, volume.spec.Name)
+  const lastMark = node && lastingMark(folderMark(node, volume.spec.Name))
   return lastMark ? { ...volume, lastMark } : volume
 }
 

@@ -66,6 +66,11 @@ export function folderMark({ description }: Node, path: string): string {
   return identity && device ? `${identity} ${device}` : (identity ?? description.BindContents?.[path] ?? '')
 }
 
+/** The part of a `folderMark` that outlasts a boot. A machine that has left the cluster is known by it when it joins again. */
+export function lastingMark(mark: string): string {
+  return mark.split(' ')[0]!
+}
+
 /** Whether a task finds at the source on this node what another node has reported as `mark`. */
 export function hasSameFolder(
   node: Node,
@@ -75,7 +80,7 @@ export function hasSameFolder(
   const state = node.description.BindSources?.[path]
   const here = isCreated && state === 'missing' ? EMPTY_FOLDER : folderMark(node, path)
   // A network file system with files counts, because the node with the data may serve it.
-  return here !== '' && (here === mark || state === 'network')
+  return here !== '' && (here === mark || lastingMark(here) === mark || state === 'network')
 }
 
 /** Whether the node reports the path as an empty folder, or as missing. */

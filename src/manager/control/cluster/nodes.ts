@@ -13,6 +13,7 @@ import type { ManagerObservation } from '../../render/render.ts'
 import { find } from '../../store/lookup.ts'
 import { outOfSequence, proposeCurrent } from '../../store/propose-current.ts'
 import { type Change, MAX_CHANGES_PER_ENTRY, type StoreView, updateTo } from '../../store/types.ts'
+import { lastingMark } from '../../tasks/bind-data.ts'
 import { markOf } from '../../tasks/folder-ties.ts'
 import { hasEnded } from '../../tasks/slots.ts'
 import { unneededFolders } from '../../tasks/unneeded-folders.ts'
@@ -109,7 +110,7 @@ function folderNotes(view: StoreView, nodeId: string, force: boolean): readonly 
   return view.volumesOfNode(nodeId).flatMap((record) => {
     if (unneeded.includes(record.id))
       return record.retiredNode ? [] : updateTo({ ...record, retiredNode: nodeName(view, nodeId) })
-    const lastMark = isFolder(record.spec.Name) ? markOf(view, record) : ''
+    const lastMark = isFolder(record.spec.Name) ? lastingMark(markOf(view, record)) : ''
     return lastMark && lastMark !== record.lastMark ? updateTo({ ...record, lastMark }) : []
   })
 }
