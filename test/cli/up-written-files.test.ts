@@ -1,12 +1,16 @@
 // What `up` decides from the nodes' lists of written files. soak/projects/written-files.test.ts has real nodes.
 
-import t from 'tap'
+import { writeFileSync } from 'node:fs'
+import t, { type Test } from 'tap'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import type { WrittenFilesJson } from '../../src/api/mounts/written-files.ts'
 import type { Context } from '../../src/cli/command.ts'
 import type { DesiredStack } from '../../src/cli/commands/stack/desired-stack.ts'
 import { lateWriteWarnings } from '../../src/cli/commands/up/late-writes.ts'
 import { type WrittenSite, withDeployedChoices, withSettledWrites } from '../../src/cli/commands/up/written-files.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
+import { virtualProject } from './virtual-project.ts'
 
 const LABEL = 'io.swarmctl.written-files'
 const VOLUME = 'shop_app.written.1'
@@ -57,4 +61,41 @@ t.test('a write that has missed the new data is named until the user leaves it',
   t.match(await up({}), named, 'a later up')
   const { spec, warnings } = await up({}, [VOLUME])
   t.same([warnings, (await up({ current: [spec] })).warnings], [[], []])
+})
+
+/** A project with a writable file, deployed before the cluster could keep its changes. */
+async function upgraded(test: Test) {
+  const project = await virtualProject(test, LEVELS.writtenFiles - 1)
+  const { cluster, served, up } = project
+  const edit = (text: string): void => writeFileSync(`${served.folder}/site.conf`, text)
+  const mount = 'volumes: ["./site.conf:/site.conf"]'
+  const services = {
+    report: `image: "ok:exit-100", deploy: {mode: replicated-job}, ${mount}`,
+    web: `image: "ok:exit-9000000", pre_start: [{image: "ok:exit-100"}], ${mount}`,
+  }
+  edit('one')
+  test.match(await up(services), { exitCode: 0 })
+  await cluster.write([updateTo({ ...cluster.store.cluster()!, featureLevel: LEVELS.writtenFiles })])
+  cluster.events.length = 0
+  return { ...project, services, edit }
+}
+
+t.test('the label that an unchanged up adds after an upgrade runs no step and no job again', async (t) => {
+  const { up, cluster, services } = await upgraded(t)
+  t.match(await up(services), { exitCode: 0 })
+  t.strictSame(
+    cluster.events.flatMap(({ old, new: task }) => (!old && task?.kind === 'task' ? task.serviceName : [])),
+    [],
+  )
+  t.equal(cluster.store.byName('service', 'shop_web')?.spec.Labels?.[LABEL], '{}')
+})
+
+t.test('restart sends an edit to a service that still lacks the label', async (t) => {
+  const { compose, running, edit } = await upgraded(t)
+  const packs = () => running('web').map(({ spec }) => spec.ContainerSpec?.Secrets?.[0]?.SecretID)
+  const before = packs()
+  edit('two')
+  t.match(await compose('restart', 'web'), { exitCode: 0, stderr: /^(?!.*have not arrived)/s })
+  t.equal(packs().length, 1)
+  t.strictNotSame(packs(), before)
 })

@@ -33,7 +33,7 @@ import {
   parseOptionalNames,
 } from '../stacks/depends-on.ts'
 import { MAX_FORMER_HOSTNAMES, parseFormerHostnames } from '../stacks/former-hostnames.ts'
-import { MAX_WRITE_CHOICES, parseWriteChoices } from '../stacks/write-choices.ts'
+import { MAX_WRITE_CHOICES, parseWriteChoices, WRITTEN_FILES_LABEL } from '../stacks/write-choices.ts'
 import { flag, formatOf, numberFrom, oneOf } from './formats.ts'
 import { type Format, rowMaker, type Setting } from './setting.ts'
 
@@ -130,7 +130,7 @@ export const SERVICE = {
     role: 'deployer',
   }),
   writtenFiles: row({
-    label: 'io.swarmctl.written-files',
+    label: WRITTEN_FILES_LABEL,
     help: 'keeps changes to writable mounts of project files, except with drop; send and keep say which side wins a conflict; `up` sets it',
     format: formatOf(
       `a JSON object that gives at most ${MAX_WRITE_CHOICES} paths in the container the value drop, send or keep`,

@@ -3,6 +3,7 @@
 // dependencies are stored in a service label.
 
 import type { Labels, ServiceSpec } from '../spec.ts'
+import { WRITTEN_FILES_LABEL } from './write-choices.ts'
 
 /**
  * The label's value is a list, separated by commas, of `NAME:started`, `NAME:healthy` or `NAME:completed`, where NAME
@@ -62,14 +63,14 @@ export function dependencyLabels(dependencies: readonly Dependency[]): Labels {
   return { ...(all && { [DEPENDS_ON_LABEL]: all }), ...(optional && { [OPTIONAL_DEPENDENCIES_LABEL]: optional }) }
 }
 
-/**
- * The spec with the optional dependencies of `other`. That label only shortens a wait, and 0.9.0 does not write it. So it is no
- * reason to run a step or a job again.
- */
+/** `up` adds these labels to a file that 0.9.0 has deployed without them. They change nothing about a service's work. */
+export const LATER_LABELS: readonly string[] = [OPTIONAL_DEPENDENCIES_LABEL, WRITTEN_FILES_LABEL]
+
+/** The spec with the LATER_LABELS of `other`, because those are no reason to run a step or a job again. */
 export function withOptionalOf(other: ServiceSpec, spec: ServiceSpec): ServiceSpec {
-  const { [OPTIONAL_DEPENDENCIES_LABEL]: _own, ...Labels } = spec.Labels ?? {}
-  const value = other.Labels?.[OPTIONAL_DEPENDENCIES_LABEL]
-  return { ...spec, Labels: { ...Labels, ...(value !== undefined && { [OPTIONAL_DEPENDENCIES_LABEL]: value }) } }
+  const own = Object.entries(spec.Labels ?? {}).filter(([label]) => !LATER_LABELS.includes(label))
+  const later = Object.entries(other.Labels ?? {}).filter(([label]) => LATER_LABELS.includes(label))
+  return { ...spec, Labels: Object.fromEntries([...own, ...later]) }
 }
 
 /** The services that one of these dependencies names as optional, and none as required. */

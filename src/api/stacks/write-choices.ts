@@ -10,6 +10,7 @@ import { tryJson } from '../../lib/encoding/try-json.ts'
 export type WriteChoice = (typeof CHOICES)[number]
 
 const CHOICES = ['drop', 'send', 'keep'] as const
+export const WRITTEN_FILES_LABEL = 'io.swarmctl.written-files'
 export const MAX_WRITE_CHOICES = 200
 
 /** By the mount's path in the container; undefined if the text is invalid. */

@@ -1,6 +1,6 @@
 // `swarmctl compose restart`.
 
-import { OPTIONAL_DEPENDENCIES_LABEL } from '../../../api/stacks/depends-on.ts'
+import { LATER_LABELS } from '../../../api/stacks/depends-on.ts'
 import { packedMounts } from '../../../api/stacks/project-files.ts'
 import type { Context } from '../../command.ts'
 import { serviceNames } from '../../compose/service-names.ts'
@@ -38,9 +38,8 @@ export async function restart(context: Context, flags: Flags, names: readonly st
   const planned = await silentPlan(context, given, services.filter(hasMounts))
   const changesOf = ({ service }: ProjectService): readonly string[] =>
     (planned?.prepared.plan.Actions.find(({ ID }) => ID === service.ID)?.Changes ?? [])
+      .filter(({ Path, Before }) => Before !== undefined || !LATER_LABELS.some((label) => Path.includes(label)))
       .map(({ Path }) => Path)
-      // 0.9.0 and earlier have deployed the same file without this label.
-      .filter((path) => !path.includes(OPTIONAL_DEPENDENCIES_LABEL))
   // Secrets and configs may come from variables that this shell lacks, so only services with mounted files are deployed.
   const hasOnlyEdits = (one: ProjectService): boolean =>
     packedMounts(one.service.Spec.TaskTemplate?.ContainerSpec ?? {}).length > 0 &&

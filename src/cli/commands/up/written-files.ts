@@ -108,7 +108,7 @@ export async function withSettledWrites(
   const mounts = desired.services.flatMap(({ Spec: spec, Secrets }) =>
     keptMounts({ Secrets }, spec.Labels).flatMap((mount): readonly KeptMount[] => {
       const mounted = paths.find((path) => targetsOf(stack, path, spec).includes(mount.path))
-      return mounted && !hasJobMode(spec) ? [{ ...mount, spec, mounted }] : []
+      return mounted ? [{ ...mount, spec, mounted }] : []
     }),
   )
   const hasWriters = site.volumes.some(({ Labels }) => WRITTEN_BY_LABEL in Labels && Labels[STACK_LABEL] === stack)
@@ -196,9 +196,10 @@ function bringsNewPack({ current, plan }: WrittenSite, { spec, references }: Kep
   )
 }
 
-function targetsOf(stack: string, { uses, writes }: MountedPath, { Name }: ServiceSpec): readonly string[] {
-  return (writes ? uses : []).flatMap(({ service, mount: { read_only, target = '' } }) =>
-    !read_only && scopedName(stack, service) === Name ? target : [],
+/** None for a job. Its changes end with its task, and a new label would run it again. */
+function targetsOf(stack: string, { uses, writes }: MountedPath, spec: ServiceSpec): readonly string[] {
+  return (writes && !hasJobMode(spec) ? uses : []).flatMap(({ service, mount: { read_only, target = '' } }) =>
+    !read_only && scopedName(stack, service) === spec.Name ? target : [],
   )
 }
 
