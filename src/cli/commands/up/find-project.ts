@@ -95,8 +95,8 @@ function isTrue(text = ''): boolean {
 }
 
 /**
- * For commands about a deployed project. As in Compose, --project-name reads only a file that the user has named, and COMPOSE_PROJECT_NAME
- * needs none.
+ * For commands about a deployed project. As in Compose, --project-name looks for no file, and COMPOSE_PROJECT_NAME needs none. Unlike there,
+ * COMPOSE_FILE counts like --file, so that `down -v` deletes no data of other files.
  * @throws {CliError}
  */
 export async function givenProject(context: Context, flags: Flags): Promise<GivenProject> {
