@@ -10,6 +10,7 @@ import { lateWriteWarnings } from '../../src/cli/commands/up/late-writes.ts'
 import { type WrittenSite, withDeployedChoices, withSettledWrites } from '../../src/cli/commands/up/written-files.ts'
 import { Flags } from '../../src/cli/line/flags.ts'
 import { updateTo } from '../../src/manager/store/types.ts'
+import { quick, servedProject } from './served-project.ts'
 import { virtualProject } from './virtual-project.ts'
 
 const LABEL = 'io.swarmctl.written-files'
@@ -98,4 +99,24 @@ t.test('restart sends an edit to a service that still lacks the label', async (t
   t.match(await compose('restart', 'web'), { exitCode: 0, stderr: /^(?!.*have not arrived)/s })
   t.equal(packs().length, 1)
   t.strictNotSame(packs(), before)
+})
+
+t.test('after an upgrade, a deployer still deploys beside a locked service', async (t) => {
+  const { compose, write, up, upAsCi, served, store } = await servedProject(t, LEVELS.writtenFiles - 1)
+  const version = (V: number, more: object = {}, mounts: object = {}): void => {
+    const depends_on = { web: { condition: 'service_started', required: false } }
+    const proxy = quick({ volumes: ['/etc/ssl:/etc/ssl', './site.conf:/site.conf'], depends_on, ...more })
+    compose({ services: { proxy, web: quick({ environment: { V } }) }, 'x-swarmctl': { mounts } })
+  }
+  write('site.conf', 'one')
+  version(1)
+  t.match(await up(), { exitCode: 0 })
+  await served.cluster.write([updateTo({ ...store.cluster()!, featureLevel: LEVELS.writtenFiles })])
+  const locked = { exitCode: 1, said: 'so a deployer may not change it' }
+  version(2, { user: 'a' })
+  t.match(await upAsCi(), locked, 'another change')
+  version(2, {}, { './site.conf': 'files' })
+  t.match(await upAsCi(), locked, 'a choice')
+  version(2)
+  t.match(await upAsCi(), { exitCode: 0 })
 })

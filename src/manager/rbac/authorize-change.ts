@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { namedVolumes } from '../../api/kinds/groups.ts'
+import { writeChoices } from '../../api/mounts/written-files.ts'
 import { isAttachment } from '../../api/object-facts.ts'
 import type { Config, Network, Release, Revision, Secret, Service, Stack, StoreObject } from '../../api/objects.ts'
 import { renamed } from '../../api/projects/stored-names.ts'
@@ -10,6 +11,7 @@ import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { DEPLOYMENT, type Deployed, updateOf } from '../../api/revisions/update-of.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
+import { withOptionalOf } from '../../api/stacks/depends-on.ts'
 import { OUTLIVES_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
@@ -119,7 +121,8 @@ export function authorizeWanted(
     throw forbidden(wanted, { rule: 'stack', does: `would change or lose its label ${STACK_LABEL}` })
   const update = stored?.kind === 'service' && wanted.kind === 'service' ? updateOf(stored, wanted) : DEPLOYMENT
   requireRight(asker, update.kind === 'deploy' ? 'deploy' : 'operate', stored ?? wanted, update.fields, !stored)
-  if (update.kind === 'scale or restart' || (stored && changesOnlyMark(stored, wanted))) return
+  if (update.kind === 'scale or restart') return
+  if (stored && (changesOnlyMark(stored, wanted) || changesOnlyLaterLabels(stored, wanted))) return
 
   const scope = { ...scopeOf(view, stack ?? ''), planned }
   const violations = violationsOf(wanted, scope)
@@ -149,6 +152,19 @@ function changesOnlyMark(stored: StackObject, wanted: Wanted): boolean {
     Labels: { ...spec.Labels, [OUTLIVES_LABEL]: '' },
   })
   return (stored.kind === 'secret' || stored.kind === 'config') && isDeepStrictEqual(unmarked(stored), unmarked(wanted))
+}
+
+/**
+ * Whether the service is the same file, deployed by another version of `up`. A lock would refuse the deployment of its whole project.
+ * A choice about written files is no such change.
+ */
+function changesOnlyLaterLabels(stored: StackObject, wanted: Wanted): boolean {
+  return (
+    stored.kind === 'service' &&
+    wanted.kind === 'service' &&
+    isDeepStrictEqual(writeChoices(stored.spec.Labels), writeChoices(wanted.spec.Labels)) &&
+    updateOf(stored, { ...wanted, spec: withOptionalOf(stored.spec, wanted.spec) }).kind === 'scale or restart'
+  )
 }
 
 /** The service whose settings the job of a one-off command copies; undefined for any other object. */
