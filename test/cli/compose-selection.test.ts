@@ -102,7 +102,7 @@ t.test("a project's name without a file means the deployed project", async (t) =
   await must('-p shop -f test.yaml stop')
   t.same(stopped(), ['tests'])
   await must('-p shop start', { COMPOSE_FILE: 'compose.yaml' })
-  t.same(stopped(), ['tests'])
+  t.same(stopped(), [], 'as in Compose, COMPOSE_FILE does not count then')
   await must('-p shop -f gone.yaml ps')
   await must('-p shop -f gone.yaml stop web')
   await must('-p shop stop')
@@ -142,6 +142,11 @@ for (const [line, volumes] of variants(
   t.test(`\`${line}\` deletes ${volumes.join(', ')}`, async (t) => {
     t.same(await (await shop(t)).doomed(line), volumes)
   })
+
+t.test('beside `-p`, COMPOSE_FILE still keeps the volumes of other files', async (t) => {
+  const environment = { KEY: 'k', COMPOSE_FILE: 'test.yaml' }
+  t.same(await (await shop(t)).doomed('-p shop down -v', environment), ['anon-tests.tmp.work.1', 'reports'])
+})
 
 t.test("`-p shop down -v` deletes the project's volumes, but no folder's, external or unknown one", async (t) => {
   const { doomed, addVolume, served } = await shop(t)

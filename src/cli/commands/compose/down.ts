@@ -21,7 +21,7 @@ export async function down(context: Context, flags: Flags, names: readonly strin
   const seconds = stopSeconds(flags)
   const hasVolumes = flags.on('volumes') || flags.on('volume')
   if (hasVolumes) await requireVolumeRights(context)
-  const selection = await servicesToEnd(context, flags, names, 'profiles')
+  const selection = await servicesToEnd(context, flags, names, 'profiles', hasVolumes)
   const isDoomed = hasVolumes ? await doomedVolumes(context, flags, selection, names) : undefined
   const { stack, all, project } = selection
   const hasOrphans = wantsOrphansRemoved(flags, selection)

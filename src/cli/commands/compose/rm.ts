@@ -18,7 +18,7 @@ const RETRY = { everyMs: 1_000, withinMs: 10_000 }
 export async function rm(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   const client = await context.client()
   if (flags.on('volumes')) await requireVolumeRights(context)
-  const { stack, services } = await servicesToEnd(context, flags, names)
+  const { stack, services } = await servicesToEnd(context, flags, names, 'active', flags.on('volumes'))
   const doomed = services.filter(({ service }) => flags.on('stop') || service.StoppedAt)
   if (doomed.length === 0) return void context.stderr.write('No stopped containers\n')
   const chosen = doomed.map(({ service }): ServiceJson => service)

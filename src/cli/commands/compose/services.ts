@@ -74,8 +74,9 @@ export async function servicesToEnd(
   flags: Flags,
   names: readonly string[],
   scope: Scope = 'active',
+  deletesVolumes = false,
 ): Promise<Selection> {
-  const selection = await select(context, await givenProject(context, flags), names, scope)
+  const selection = await select(context, await givenProject(context, flags, deletesVolumes), names, scope)
   const absent = absentNames(selection, names)
   if (selection.project && absent.length > 0) requireKnown(absent, selection.project)
   return selection

@@ -95,12 +95,13 @@ function isTrue(text = ''): boolean {
 }
 
 /**
- * For commands about a deployed project. As in Compose, --project-name looks for no file, and COMPOSE_PROJECT_NAME needs none. Unlike there,
- * COMPOSE_FILE counts like --file, so that `down -v` deletes no data of other files.
+ * For commands about a deployed project. As in Compose, --project-name reads only the files of --file, and COMPOSE_PROJECT_NAME needs none.
+ * @param deletesVolumes lets COMPOSE_FILE count beside --project-name too, which keeps the data of other files
  * @throws {CliError}
  */
-export async function givenProject(context: Context, flags: Flags): Promise<GivenProject> {
-  const name = namedFiles(context, flags) ? undefined : nameWithoutFile(context, flags)
+export async function givenProject(context: Context, flags: Flags, deletesVolumes = false): Promise<GivenProject> {
+  const hasFiles = flags.text('project-name') && !deletesVolumes ? flags.changed('file') : namedFiles(context, flags)
+  const name = hasFiles ? undefined : nameWithoutFile(context, flags)
   if (name) return { name: checkedName(name), project: undefined }
   const project = await findProject(context, flags)
   return { name: project.name, project }
