@@ -67,7 +67,7 @@ export function dependencyLabels(dependencies: readonly Dependency[]): Labels {
 export const LATER_LABELS: readonly string[] = [OPTIONAL_DEPENDENCIES_LABEL, WRITTEN_FILES_LABEL]
 
 /** The spec with the LATER_LABELS of `other`, because those are no reason to run a step or a job again. */
-export function withOptionalOf(other: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+export function withLaterLabelsOf(other: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   const own = Object.entries(spec.Labels ?? {}).filter(([label]) => !LATER_LABELS.includes(label))
   const later = Object.entries(other.Labels ?? {}).filter(([label]) => LATER_LABELS.includes(label))
   return { ...spec, Labels: Object.fromEntries([...own, ...later]) }

@@ -11,7 +11,7 @@ import type { Caller } from '../../api/rbac/caller.ts'
 import { type Action, covers, may, type Rights, sees } from '../../api/rbac/rights.ts'
 import { DEPLOYMENT, type Deployed, updateOf } from '../../api/revisions/update-of.ts'
 import { isTerminal, type ServiceSpec } from '../../api/spec.ts'
-import { withOptionalOf } from '../../api/stacks/depends-on.ts'
+import { withLaterLabelsOf } from '../../api/stacks/depends-on.ts'
 import { OUTLIVES_LABEL, STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import { CodedError } from '../../lib/errors.ts'
 import { isGivingWay } from '../addresses/giving-way.ts'
@@ -163,7 +163,7 @@ function changesOnlyLaterLabels(stored: StackObject, wanted: Wanted): boolean {
     stored.kind === 'service' &&
     wanted.kind === 'service' &&
     isDeepStrictEqual(writeChoices(stored.spec.Labels), writeChoices(wanted.spec.Labels)) &&
-    updateOf(stored, { ...wanted, spec: withOptionalOf(stored.spec, wanted.spec) }).kind === 'scale or restart'
+    updateOf(stored, { ...wanted, spec: withLaterLabelsOf(stored.spec, wanted.spec) }).kind === 'scale or restart'
   )
 }
 

@@ -7,7 +7,7 @@ import { differenceOf } from '../../api/revisions/difference.ts'
 import { externalHost } from '../../api/services/external-host.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
 import { isSameSpec } from '../../api/specs/spec-equality.ts'
-import { withOptionalOf } from '../../api/stacks/depends-on.ts'
+import { withLaterLabelsOf } from '../../api/stacks/depends-on.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import { isScheduled } from '../cron/schedule-of.ts'
 import { runsPreStart } from '../specs/pre-start-warnings.ts'
@@ -79,7 +79,7 @@ export function plannedSteps(
   const isSameWork = ({ action, service: name, runsPreStart: hasPreStart }: ReleaseStep, at: number): boolean => {
     const service = services.get(name)
     if (action === 'keep' || !service) return action === 'keep'
-    return !hasPreStart && !isRetried(service) && isSameSpec(service.spec, withOptionalOf(service.spec, specs[at]!))
+    return !hasPreStart && !isRetried(service) && isSameSpec(service.spec, withLaterLabelsOf(service.spec, specs[at]!))
   }
   if (!isUnfinished && !hasOtherData && removals.length === 0 && own.every(isSameWork)) {
     // No service changes what it does, so no job runs again.

@@ -7,7 +7,7 @@ import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import { updateOf } from '../../api/revisions/update-of.ts'
 import type { ServiceSpec } from '../../api/spec.ts'
-import { withOptionalOf } from '../../api/stacks/depends-on.ts'
+import { withLaterLabelsOf } from '../../api/stacks/depends-on.ts'
 import { WRITERS_LABEL } from '../../api/volumes/labels.ts'
 import { replicas } from '../tasks/service-settings.ts'
 
@@ -17,7 +17,7 @@ import { replicas } from '../tasks/service-settings.ts'
  */
 export function runsPreStart(spec: ServiceSpec, current?: Service): boolean {
   if (releaseSteps(spec.Labels).length === 0) return false
-  return !current || updateOf(current, { spec: withOptionalOf(current.spec, spec) }).kind !== 'scale or restart'
+  return !current || updateOf(current, { spec: withLaterLabelsOf(current.spec, spec) }).kind !== 'scale or restart'
 }
 
 /** The warning for a request that writes a service without a release, such as `service update`, and so skips its `pre_start` steps. */
