@@ -68,6 +68,24 @@ quickTest('a pass while the file changes sends only its changed blocks, whatever
   t.strictSame(describeTree(pair.copy), describeTree(pair.volume))
 })
 
+soakTest('a program of the host may append to a file in the pause, but not change what was read', async (t) => {
+  const copyWhile = async (writesAt: 'end' | 'start and end', hasHostWriters: boolean): Promise<CopyPair> => {
+    const pair = await withTable(t)
+    const append = (): void => fs.appendFileSync(pair.path('table'), noise(100))
+    const beforeRsync = (): void => {
+      if (writesAt !== 'end') pair.write('table', 0, noise(100))
+      append()
+    }
+    append()
+    await pair.finish({ beforeRsync, hasHostWriters })
+    return pair
+  }
+  await t.rejects(copyWhile('end', false), { code: 'COPY_DIFFERS' })
+  await t.rejects(copyWhile('start and end', true), { code: 'COPY_DIFFERS' })
+  const { copy, volume } = await copyWhile('end', true)
+  t.strictSame(describeTree(copy), describeTree(volume))
+})
+
 soakTest('a new large file is sent for one copy, and the next one takes it from there', async (t) => {
   const pair = new CopyPair(t, DIRECTORY)
   await pair.finish()

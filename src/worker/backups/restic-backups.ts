@@ -122,7 +122,7 @@ export class ResticBackups extends ResticRepository implements NodeBackups {
     const copier: Copier<VolumeTree> = {
       hasRoomFor: ({ source }, diskBytes) => copies.hasRoomFor(source.name, diskBytes),
       during: (some, work) => {
-        const sources = some.map(({ source, isByDefault }) => ({ ...source, mayLoseFiles: isByDefault }))
+        const sources = some.map(({ source, isByDefault }) => ({ ...source, hasHostWriters: isByDefault }))
         return copies.during({ volumes: sources, maxPauseMs }, signal, work)
       },
       duringParts: (some, parts, work) =>

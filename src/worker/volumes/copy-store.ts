@@ -66,12 +66,12 @@ export class CopyStore {
 
   /** @param place a directory outside the store, which stands for `incoming` */
   async receive(
-    command: Command<'receive'> & Pick<ReceiveOptions, 'mayLoseFiles'>,
+    command: Command<'receive'> & Pick<ReceiveOptions, 'hasHostWriters'>,
     sender: Sender,
     signal: AbortSignal,
     place?: string,
   ): Promise<void> {
-    const { volume, keep, isLive, pauses, mayLoseFiles } = command
+    const { volume, keep, isLive, pauses, hasHostWriters } = command
     const incoming = place ?? (await this.#prepare(volume.id, keep))
     const files = join(incoming, 'data')
     const sinceFile = join(incoming, 'since')
@@ -94,7 +94,7 @@ export class CopyStore {
       const copied = [...(await this.#lineages(volume.id)).values()].filter((one) => one !== undefined)
       const { paths, blocksFormat, untilMs, lineage } = await sender.changesSince(sinceMs, copied)
       if (paths) await markOutdated(files, paths)
-      const options = { comparesAll: !paths, isLive, mayLoseFiles, onProgress }
+      const options = { comparesAll: !paths, isLive, hasHostWriters, onProgress }
       const lastCopy = isLive ? this.filesOf(volume.id, keep) : undefined
       const ofBlocks = { directory: files, lastCopy, digests, attributesFile: join(incoming, 'attributes') }
       await withDiskReserve(place ?? this.#root, this.#clock, signal, (sparing) =>

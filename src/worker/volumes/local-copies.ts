@@ -41,7 +41,7 @@ export interface LocalCopiesOptions {
   readonly random: Random
 }
 
-type Tolerance = Pick<ReceiveOptions, 'mayLoseFiles'>
+type Tolerance = Pick<ReceiveOptions, 'hasHostWriters'>
 type Source = SourceVolume & Tolerance
 
 export interface MomentRequest {
@@ -250,7 +250,7 @@ export class LocalCopies {
   }
 
   /** Starts a receiver. When it is ready, this resolves with the function that sends it the volume. */
-  #receive({ mayLoseFiles, ...volume }: Source, isLive: boolean, scope: Scope): Promise<() => Promise<void>> {
+  #receive({ hasHostWriters, ...volume }: Source, isLive: boolean, scope: Scope): Promise<() => Promise<void>> {
     const { signal } = scope
     const collector = new BufferCollector()
     const [near, far] = duplexPair((sizeBytes) => collector.count(sizeBytes))
@@ -268,7 +268,7 @@ export class LocalCopies {
       const sender: Sender = { bytes: near, changesSince, onProgress: () => {} }
       scope.spawn('receive', () =>
         this.#store.receive(
-          { kind: 'receive', volume, keep: 0, isLive, pauses: !isLive, mayLoseFiles },
+          { kind: 'receive', volume, keep: 0, isLive, pauses: !isLive, hasHostWriters },
           sender,
           signal,
         ),

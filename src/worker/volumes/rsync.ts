@@ -89,8 +89,8 @@ export interface ReceiveOptions {
   readonly comparesAll: boolean
   /** True if the source may change during the transfer. Files that could not be read are then no error. */
   readonly isLive: boolean
-  /** True if programs of the host, which no pause holds, may delete files during the transfer. An unreadable file is still an error. */
-  readonly mayLoseFiles?: boolean | undefined
+  /** True if programs of the host, which no pause holds, may delete files or append to them during the transfer. */
+  readonly hasHostWriters?: boolean | undefined
   /** relative paths in latin1 that rsync leaves unchanged, unless their folder is deleted */
   readonly skipped?: readonly string[]
   readonly onProgress: (progress: Progress) => void
@@ -101,7 +101,7 @@ export interface ReceiveOptions {
 export async function receiveTree(
   directory: string,
   bytes: Duplex,
-  { comparesAll, isLive, mayLoseFiles, skipped = [], onProgress, signal }: ReceiveOptions,
+  { comparesAll, isLive, hasHostWriters, skipped = [], onProgress, signal }: ReceiveOptions,
 ): Promise<void> {
   const args = [
     ...FLAGS,
@@ -113,7 +113,7 @@ export async function receiveTree(
     'sender::volume/',
     `${directory}/`,
   ]
-  const tolerated = isLive ? [FILES_VANISHED, PARTIAL_TRANSFER] : mayLoseFiles ? [FILES_VANISHED] : []
+  const tolerated = isLive ? [FILES_VANISHED, PARTIAL_TRANSFER] : hasHostWriters ? [FILES_VANISHED] : []
   const { child, ended } = startProgram('rsync', args, { signal, isLong: true, tolerated, hasSocket: true })
   child.stdin.end(skipped.map(skipRule).join(''), 'latin1')
   const socket = child.stdio[3] as Duplex

@@ -32,6 +32,7 @@ export interface PassOptions {
   /** no file counts as large, so rsync sends all */
   readonly usesOnlyRsync?: boolean
   readonly spoolFolder?: string
+  readonly hasHostWriters?: boolean
 }
 
 export interface Sent {
@@ -123,7 +124,8 @@ export class CopyPair {
         )
       })
     const volume = { id: 'v', name: 'v', stamp: 's' }
-    const command = { kind: 'receive', volume, keep: this.generation, isLive, pauses: !isLive } as const
+    const { hasHostWriters } = options
+    const command = { kind: 'receive', volume, keep: this.generation, isLive, pauses: !isLive, hasHostWriters } as const
     scope.spawn('receive', (signal) =>
       this.copies.receive(command, { bytes: receiver, changesSince, onProgress: () => {} }, signal),
     )

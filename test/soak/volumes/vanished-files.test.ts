@@ -7,8 +7,8 @@ import t from 'tap'
 import { duplexPair } from '../../../src/lib/net/duplex-pair.ts'
 import { receiveTree, sendTree } from '../../../src/worker/volumes/rsync.ts'
 
-for (const mayLoseFiles of [false, true])
-  t.test(`a file that vanishes ${mayLoseFiles ? 'is left out where that is allowed' : 'fails a copy'}`, async (t) => {
+for (const hasHostWriters of [false, true])
+  t.test(`a file that vanishes ${hasHostWriters ? 'is left out where that is allowed' : 'fails a copy'}`, async (t) => {
     const root = mkdtempSync(join(tmpdir(), 'vanished-'))
     t.teardown(() => rmSync(root, { recursive: true }))
     const [from, to] = [join(root, 'from'), join(root, 'to')]
@@ -19,8 +19,14 @@ for (const mayLoseFiles of [false, true])
     const sent = sendTree(from, join(root, 'config'), far, signal).finally(() => far.end())
     // rsync sends its list of files before it reads any.
     near.on('data', (chunk: Buffer) => chunk.includes('fleeting') && rmSync(join(from, 'fleeting'), { force: true }))
-    const received = receiveTree(to, near, { comparesAll: true, isLive: false, mayLoseFiles, onProgress() {}, signal })
-    await (mayLoseFiles ? t.resolves(received) : t.rejects(received, { code: 'PROGRAM_FAILED' }))
+    const received = receiveTree(to, near, {
+      comparesAll: true,
+      isLive: false,
+      hasHostWriters,
+      onProgress() {},
+      signal,
+    })
+    await (hasHostWriters ? t.resolves(received) : t.rejects(received, { code: 'PROGRAM_FAILED' }))
     await sent
     t.same(readdirSync(to), ['rows'])
   })

@@ -143,14 +143,16 @@ export class BlockReceiver {
    */
   async #finish(patched: PatchedFile, large: LargeFile, expected: Buffer): Promise<void> {
     const { path, sizeBytes } = large
-    const { digests, signal } = this.#options
+    const { digests, hasHostWriters, signal } = this.#options
     await patched.finish()
     const checksum = new Checksum()
     for await (const blocks of readBlocks(patched.file, sizeBytes, digests.key, signal)) {
       checksum.add(blocks)
       this.#show('check', large, positionOf(blocks))
     }
-    if ((await patched.file.stat()).size !== sizeBytes || !checksum.result().equals(expected)) {
+    // If a program of the host has appended to the file since the sender has read it, as to a log, rsync has brought the rest.
+    const { size } = await patched.file.stat()
+    if (size < sizeBytes || (size > sizeBytes && !hasHostWriters) || !checksum.result().equals(expected)) {
       const name = JSON.stringify(Buffer.from(path, 'latin1').toString())
       throw new CodedError('COPY_DIFFERS', `the copy of the file ${name} differs from what the sender has read`)
     }
