@@ -90,6 +90,7 @@ t.test('data that no slot returns to blocks no node', async (t) => {
     global: { ...spec([DATA]), Mode: { Global: {} } },
     reader: spec([{ ...DATA, ReadOnly: true }]),
     logs: spec([{ ...BIND, Target: '/var/log' }]),
+    "the machine's logs": spec([{ ...BIND, Source: '/var/log', Target: '/host/log' }]),
     nfs: spec([nfs]),
   }
   for (const [name, given] of Object.entries(cases)) t.equal(verdicts(await start(given)), 'go go go', name)

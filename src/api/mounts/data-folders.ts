@@ -8,6 +8,8 @@ import { type BindSource, bindSources, isWithin } from './bind-sources.ts'
 import { dataMounts, type SlotSpec } from './data-mounts.ts'
 import { isStoredMount } from './stored-folders.ts'
 
+const LOGS = '/var/log'
+
 export interface DataFolder extends BindSource {
   /** `always`: a label says `stay`, or has the folder backed up. `never`: a label says `anywhere`. */
   readonly ties: 'always' | 'with-contents' | 'never'
@@ -35,7 +37,7 @@ export function writtenFolders(slot: SlotSpec, clusterLabels?: Labels): readonly
     const stays = labelledToStay(true, {}, slot.serviceLabels, clusterLabels)
     if (stays || dataMounts(alone).some((one) => isStoredMount(one, slot.serviceLabels)))
       found.set(source.path, { ...source, ties: 'always' })
-    else if (!isLogMount(mount))
+    else if (!isLogMount(mount, source))
       found.set(source.path, { ...source, ties: stays === false ? 'never' : 'with-contents' })
     else if (stays === undefined && !found.has(source.path))
       found.set(source.path, { ...source, ties: 'never', isLog: true })
@@ -43,6 +45,7 @@ export function writtenFolders(slot: SlotSpec, clusterLabels?: Labels): readonly
   return [...found.values()]
 }
 
-function isLogMount({ Target = '' }: MountSpec): boolean {
-  return isWithin(posix.resolve('/', Target), '/var/log')
+/** Agents bind the logs of the whole machine at any path, often without `ro`. */
+function isLogMount({ Target = '' }: MountSpec, { path }: BindSource): boolean {
+  return path === LOGS || isWithin(posix.resolve('/', Target), LOGS)
 }
