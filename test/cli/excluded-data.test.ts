@@ -42,7 +42,7 @@ async function shop(test: Test, volume = 'data:/data', featureLevel?: number) {
   const idOf = (key: string): string => store.byName('service', `shop_${key}`)?.id ?? ''
   return {
     ...project,
-    ...{ cluster, deploy, folder, idOf },
+    ...{ cluster, deploy, describe, folder, idOf },
     waiting: (key: string): string | undefined => waitText(cluster, idOf(key)),
     nodes: (key: string): readonly string[] => cluster.tasks(idOf(key)).flatMap(({ nodeId }) => nodeId || []),
     finishMove: async (): Promise<void> => {
@@ -196,4 +196,20 @@ t.test("a job or a reader of another service's folder waits only while it would 
   await folder('n2', 'its own')
   await served.pass(20_000)
   t.same([nodes('backup'), nodes('reader')], [['n2'], ['n2']])
+})
+
+t.test("a job waits for a part of another service's folder only if that part has files", async (t) => {
+  const { deploy, waiting, nodes, describe } = await shop(t, '/srv/wiki:/data')
+  const [wiki, pages, dumps] = ['/srv/wiki', '/srv/wiki/pages', '/srv/wiki/dumps'] as const
+  await describe('n1', {
+    BindSources: { [wiki]: 'local', [pages]: 'local', [dumps]: 'missing' },
+    BindContents: { [wiki]: 'all', [pages]: 'pages' },
+  })
+  await describe('n2', {
+    BindSources: { [wiki]: 'local', [pages]: 'local', [dumps]: 'local' },
+    BindContents: { [wiki]: 'folders', [pages]: EMPTY_FOLDER, [dumps]: EMPTY_FOLDER },
+  })
+  await deploy({ archive: job(`${pages}:/data`), dump: job(`${dumps}:/data`) })
+  t.match(waiting('archive'), /^waiting for the directory \/srv\/wiki, which is on node n1/)
+  t.same([nodes('archive'), nodes('dump')], [[], ['n2']])
 })

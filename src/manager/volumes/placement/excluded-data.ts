@@ -3,14 +3,14 @@
 
 import { hasFeature } from '../../../api/feature-levels.ts'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
-import { type BindSource, bindSources, EMPTY_FOLDER, isSystemPath, overlaps } from '../../../api/mounts/bind-sources.ts'
+import { type BindSource, bindSources, isSystemPath, isWithin, overlaps } from '../../../api/mounts/bind-sources.ts'
 import { type DataMount, dataMounts, type SlotSpec } from '../../../api/mounts/data-mounts.ts'
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Node, Task, Volume } from '../../../api/objects.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
 import { labelledToStay } from '../../../api/volumes/labels.ts'
 import type { StoreView } from '../../store/types.ts'
-import { folderMark } from '../../tasks/bind-data.ts'
+import { lacksContents } from '../../tasks/bind-data.ts'
 import { nodeSuitsTask, taskConstraints } from '../../tasks/constraint.ts'
 import { hadContents } from '../../tasks/folder-ties.ts'
 import { isGlobal, isJob, replicas } from '../../tasks/service-settings.ts'
@@ -71,13 +71,17 @@ function ofFolder(
   if (isSystemPath(path) || (holdsData && hasLastingSlot(view, task))) return undefined
   if (labelledToStay(true, {}, spec.Labels, view.cluster()?.spec.Labels) === false) return undefined
   const nodes = suitableNodes(view, task)
-  const lacksFiles = (node: Node): boolean =>
-    node.description.BindSources?.[path] === 'missing' || folderMark(node, path) === EMPTY_FOLDER
-  if (nodes.length === 0 || !nodes.every(lacksFiles)) return undefined
+  if (nodes.length === 0 || !nodes.every((node) => lacksContents(node, path))) return undefined
+  // A service that binds a parent, such as all of /srv, may have nothing at the task's path.
+  const isEmptyPart = ({ spec: { Name }, nodeId }: Volume): boolean => {
+    const home = view.get('node', nodeId)
+    return home !== undefined && !isWithin(Name, path) && lacksContents(home, path)
+  }
   const isData = (record: Volume): boolean =>
     isFolder(record.spec.Name) &&
     overlaps(record.spec.Name, path) &&
     hadContents(record) &&
+    !isEmptyPart(record) &&
     usersOf(view, record).some(({ service }) => service.spec.Name !== task.serviceName)
   const volumes = view.list('volume').filter(isData)
   const [first] = volumes
