@@ -105,6 +105,18 @@ t.test('data that no slot returns to blocks no node', async (t) => {
   t.equal(verdicts(c), 'go go go', 'unused')
 })
 
+t.test('a folder that stays fails a drain only when the volumes of other services have moved', async (t) => {
+  const c = await start()
+  await c.create('wiki', spec([BIND], {}, ['node.id==n1']))
+  await c.clock.advance(10_000)
+  await c.setAvailability('n1', 'drain')
+  await change(c, { move: MOVE })
+  const lasting = (): readonly string[] => lastingBlockers(blockers(c), []).map(({ Subject }) => Subject)
+  t.same(lasting(), [])
+  await c.write([removed(record(c))])
+  t.same(lasting(), ['directory /srv/db'])
+})
+
 t.test('a drained node is refused with the cause if its data cannot move', async (t) => {
   const device = { ...DATA, VolumeOptions: { DriverConfig: { Name: 'local', Options: { device: '/dev/sdb' } } } }
   const cases: readonly (readonly [ServiceSpec, RegExp])[] = [

@@ -45,8 +45,8 @@ const MAX_LISTED = 10
 
 /**
  * The blockers that a command should stop waiting for. Managers retry a failed move forever, so a command waits for only one attempt. Failures
- * from before the command began are ignored. A folder counts once its tasks have stopped, so that the command does not end while they
- * still write to it.
+ * from before the command began are ignored. A folder counts once all else has left, because the user may then accept that it stays, and
+ * reboot the machine.
  * @param first the blockers when the command began
  */
 export function lastingBlockers(
@@ -54,9 +54,9 @@ export function lastingBlockers(
   first: readonly BlockerJson[],
 ): readonly BlockerJson[] {
   const earlier = new Map(first.map(({ ID, FailedAt }) => [ID, FailedAt]))
-  const isStopping = blockers.some(({ IsDatabase, Passes }) => IsDatabase && Passes)
+  const isLeaving = blockers.some(({ Passes }) => Passes)
   return blockers
-    .filter(({ IsDatabase }) => !(IsDatabase && isStopping))
+    .filter(({ IsDatabase }) => !(IsDatabase && isLeaving))
     .filter(({ ID, Passes, FailedAt }) => !Passes || (FailedAt !== undefined && FailedAt !== earlier.get(ID)))
 }
 
