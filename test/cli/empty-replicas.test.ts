@@ -1,4 +1,4 @@
-// A single database server that gets more replicas: the last lines of each command that scales, and the hint in `status`.
+// A single database server that gets more replicas: the refusal or the last lines of each command that scales, and the hint in `status`.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -83,3 +83,45 @@ for (const [what, more, first, nodes] of [
     t.notMatch(await status(), 'single database server')
   })
 }
+
+/** A cluster in which the official image runs with one replica. `scale` and `deploy` return the error, or '' if there is none. */
+async function stock(test: Test, db: object = {}) {
+  const served = await ServedCluster.start(test)
+  await served.cluster.addNode('n2')
+  const file = join(served.folder, 'compose.yaml')
+  const run = async (line: string): Promise<string> => {
+    const { exitCode, stderr } = await served.swarmctl(line.split(' '))
+    return exitCode === 0 ? '' : stderr
+  }
+  const deploy = (replicas: number): Promise<string> => {
+    const services = { db: { image: 'postgres:17', volumes: [DATA], deploy: { replicas }, ...db } }
+    writeFileSync(file, JSON.stringify({ services, volumes: { data: {} } }))
+    return run(`stack deploy -q -c ${file} shop --resolve-image never`)
+  }
+  test.equal(await deploy(1), '')
+  return { run, deploy, scale: (replicas: number) => run(`service scale shop_db=${replicas}`) }
+}
+
+const REFUSAL = /shop_db is a single database server, so each further replica starts empty.*empty-replicas=allow/
+
+t.test('a server that cannot replicate gets no second replica, unless the label allows it', async (t) => {
+  const { run, deploy, scale } = await stock(t, { command: '-c max_connections=200' })
+  t.match(await scale(2), REFUSAL)
+  t.match(await deploy(2), REFUSAL)
+  t.equal(await scale(0), '')
+  t.match(await scale(2), REFUSAL, 'a stop in between changes nothing')
+  t.equal(await run('service update -q --replicas 2 --label-add io.swarmctl.empty-replicas=allow shop_db'), '')
+  t.equal(await run('service update -q --replicas 1 --label-rm io.swarmctl.empty-replicas shop_db'), '')
+  t.equal(await scale(2), '', 'a replica may return to its data')
+})
+
+t.test('a server that may replicate can be scaled', async (t) => {
+  for (const db of [
+    { image: 'mongo', volumes: ['data:/data/db'], command: 'mongod --replSet rs0' },
+    { image: 'mariadb', volumes: ['data:/var/lib/mysql'], command: '--wsrep-on=ON' },
+    { volumes: [DATA, '/srv/init:/docker-entrypoint-initdb.d:ro'] },
+    { command: ['sh', '-c', 'pg_basebackup -R; postgres'] },
+    { hostname: 'db{{.Task.Slot}}' },
+  ])
+    t.equal(await (await stock(t, db)).run('service scale -d shop_db=2'), '', JSON.stringify(db))
+})

@@ -1,4 +1,4 @@
-// What the cluster says about a single database server that has got more replicas. swarmctl prints this warning last.
+// What the cluster says about a single database server that gets more replicas. swarmctl prints the warning last.
 
 import { shellText } from '../../lib/text/shell-text.ts'
 import { VOLUME } from '../settings/volumes.ts'
@@ -11,6 +11,10 @@ export function emptyReplicasWarning(service: string): string {
     `To bring all clients back to that data, run: ${scalingBack(service)}`,
     acceptingAdvice(service),
   ].join('\n')
+}
+
+export function emptyReplicasRefusal(service: string): string {
+  return `${service} is a single database server, so ${SPLIT_DATA}. Keep one replica. If you want separate databases, give the service the label ${VOLUME.emptyReplicas.label}=allow; in a Compose file, it goes into deploy.labels`
 }
 
 /** A scale down keeps the replica with the oldest data. */

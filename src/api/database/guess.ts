@@ -95,6 +95,9 @@ const PRINTING_OPTION = /^(--help|-\?|--version|-V|--describe-config|--print-def
 /** Any other folder without a mount may hold a private copy of the data. */
 const CONFIG_FOLDER = /\/(etc|conf|config)(\/|$)/
 const MAX_WRAPPERS = 32
+/** The options with which these servers replicate, or read a file that may say so. */
+const JOINING_OPTION =
+  /repl|wsrep|cluster|standby|primary|server[_-]id|plugin[_-]load|init[_-]file|config|defaults[_-]|^-f/
 
 interface Start {
   readonly database: Database
@@ -113,6 +116,14 @@ export function guessedServer(container: Container): GuessedServer | undefined {
   const [place] = directoriesOf(start, Image, Mounts).flatMap((directory) => placeOf(directory, Mounts) ?? [])
   const has = (option: RegExp | undefined): boolean => args.some((word) => option?.test(word))
   return { place, isConditional, mayBeElsewhere: has(database.configOption) && !has(database.option) }
+}
+
+/** Whether a known image starts its server without a script of the user's, and with no option that joins it to another one. */
+export function startsLoneServer({ Image = '', Command = [], Args = [] }: Container): boolean {
+  const known = DATABASES.find(({ image }) => image.test(ownerAndName(Image)))
+  const [first = '-'] = Args
+  if (!known || Command.length > 0 || !(first.startsWith('-') || known.program.test(first))) return false
+  return !Args.some((word) => JOINING_OPTION.test(word))
 }
 
 function startOf({ Image = '', Command = [], Args = [], Env = [] }: Container): Start | undefined {

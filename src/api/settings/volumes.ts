@@ -65,9 +65,9 @@ export const VOLUME = {
   emptyReplicas: row({
     label: 'io.swarmctl.empty-replicas',
     scopes: ['service'],
-    help: 'whether a single database server that gets more replicas causes a warning and a hint',
+    help: 'lets a single database server get more replicas, with or without a warning and a hint',
     format: oneOf('warn', 'allow'),
-    byDefault: 'warn',
+    unset: 'refused if the server cannot replicate; otherwise warn',
     role: 'deployer',
   }),
   fence: row({

@@ -1,5 +1,6 @@
 // Tells whether the replicas of a database server each have data of their own, and know nothing of each other.
 
+import { startsLoneServer } from '../../api/database/guess.ts'
 import { databaseLabel, databaseRole } from '../../api/database/role.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
@@ -28,12 +29,27 @@ export function hasEmptyReplicas(view: StoreView, spec: ServiceSpec): boolean {
   return runsAlone(spec) && isSoleServer(view, spec) && mayGetOtherData(view, spec)
 }
 
-/** Options may set up replication, so a server that has some counts only if the user has labelled it. */
+/**
+ * Whether the spec shows all that the server reads at its start, and so proves that its replicas know nothing of each other. A mounted file
+ * may set up replication, and a template gives each replica a part of its own.
+ */
+export function cannotReplicate({ TaskTemplate }: ServiceSpec): boolean {
+  const container = TaskTemplate?.ContainerSpec ?? {}
+  const { Mounts = [], Configs = [], Secrets = [] } = container
+  const data = databaseRole(container, undefined)?.place?.mount
+  const hasFiles =
+    Configs.length > 0 ||
+    Secrets.some(({ File }) => File?.Name?.startsWith('/') && !File.Name.startsWith('/run/secrets/')) ||
+    Mounts.some((mount) => mount !== data && mount.Type !== 'tmpfs')
+  return startsLoneServer(container) && !hasFiles && !JSON.stringify(container).includes('{{')
+}
+
+/** The options of an unknown image may set up replication, so it then counts only if the user has labelled it. */
 function runsAlone({ Labels, TaskTemplate }: ServiceSpec): boolean {
   const container = TaskTemplate?.ContainerSpec ?? {}
   if (container.Env?.some((entry) => REPLICATION_VARIABLE.test(entry))) return false
   const label = databaseLabel(Labels)
-  return label === undefined ? hasDefaultCommand(container) : label !== 'none'
+  return label === undefined ? hasDefaultCommand(container) || startsLoneServer(container) : label !== 'none'
 }
 
 function hasDefaultCommand(container: ContainerSpec): boolean {

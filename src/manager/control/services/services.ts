@@ -45,6 +45,7 @@ import { isDown } from '../../tasks/slots.ts'
 import { withoutStop } from '../../tasks/stopped-service.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
+import { checkScaleUp } from './check-scale-up.ts'
 import { externalMoveWarnings } from './external-move-warnings.ts'
 import { freshStartWarnings } from './fresh-start-warnings.ts'
 import { leftVolumeWarnings } from './left-volume-warnings.ts'
@@ -129,7 +130,10 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       checkExternalRollback(view, next.spec, current)
     }
     checkExternalPod(view, next.spec, current.spec)
-    if (!rollback) checkSharing(wholeView(view), next.spec)
+    if (!rollback) {
+      checkSharing(wholeView(view), next.spec)
+      checkScaleUp(wholeView(view), next.spec)
+    }
     const timed = withStopGrace(view, current, withoutStop(next, writer.wallMs), request.stopGraceMs)
     const transaction = replacementOf(view, current, withScaleNoted(current, timed))
     id = current.id

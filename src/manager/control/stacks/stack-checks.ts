@@ -18,6 +18,7 @@ import { validateServiceRequest, validateServiceSpec } from '../../specs/service
 import { checkSharing } from '../../specs/sharing-checks.ts'
 import { checkStart } from '../../specs/start-checks.ts'
 import type { StoreView } from '../../store/types.ts'
+import { checkScaleUp } from '../services/check-scale-up.ts'
 
 /** Checks the stack's size. Call this before planning, whose cost grows with the size. @throws {CodedError} INVALID_ARGUMENT */
 export function checkStackSize(view: StoreView, { Networks, Secrets, Configs, Services }: WantedStack): void {
@@ -52,7 +53,9 @@ export function checkSteps(view: StoreView, wanted: WantedStack, actions: readon
         checkStart(view, stored, before)
         checkExternal(view, stored, view.byName('service', Name), newNetworks)
         checkIngress(view, spec)
-        checkSharing(view, before && keepingScale.has(Name) ? { ...stored, Mode: before.Mode ?? {} } : stored, all)
+        const scaled = before && keepingScale.has(Name) ? { ...stored, Mode: before.Mode ?? {} } : stored
+        checkSharing(view, scaled, all)
+        checkScaleUp(view, scaled)
       } else if (Action !== 'create' && Action !== 'rotate') return
       else if (Kind === 'network') {
         // The engine creates networks of other drivers, by its own rules.
