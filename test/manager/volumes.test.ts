@@ -28,6 +28,7 @@ import {
   COPIED,
   DATA,
   inventory,
+  keep,
   labelled,
   places,
   random,
@@ -122,6 +123,27 @@ t.test('replicas with one volume name share the nodes that have it, and new slot
   t.equal(await places(c), 'n2 n2')
   await c.scale('db', 6)
   t.same((await places(c)).split(' ').sort(), ['n2', 'n2', 'n2', 'n3', 'n3', 'n3'])
+})
+
+t.test('a replica of a database does not start on the data of another one', async (t) => {
+  const c = await start(spec([DATA], 2, { 'io.swarmctl.database': '/data' }))
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2')
+  t.match(waitText(c), 'waiting for node n1, which has the volume data ')
+})
+
+t.test('a borrower stops at once for the move of a volume whose own replica is down', async (t) => {
+  const c = await start(spec([DATA], 2))
+  await report(c, 'n2', {})
+  await c.takeDown('n1')
+  t.equal(await places(c), 'n2 n2')
+  await c.update('db', (old) => ({ ...old, TaskTemplate: { ...old.TaskTemplate, Placement: { MaxReplicas: 1 } } }))
+  await c.kill(c.running('db').find(({ slot }) => slot === 2)!)
+  t.equal(await places(c), 'n2')
+  await c.write([updated(record(c, 'n2'), { move: { id: 'm', toNodeId: 'n3', cause: 'user', phase: 'stopping' } })])
+  await keep(c)
+  t.equal(await places(c), '')
+  t.match(step(c, record(c, 'n2')), { kind: 'move' })
 })
 
 t.test('replicas with a volume each keep their own', async (t) => {

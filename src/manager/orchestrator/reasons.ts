@@ -60,14 +60,19 @@ export class MoveReasons {
     const { leaving } = task
     if (leaving?.kind !== 'volume') return undefined
     if (leaving.moveId === undefined) return leaving
-    if (!movingVolume(this.#view, leaving.moveId)) return undefined
+    const volume = movingVolume(this.#view, leaving.moveId)
+    if (!volume) return undefined
     // The data moves only when all its tasks have ended. A replica that is down for that would wait for a turn that it holds itself.
     const hasBegun = partnersOf(this.#view, task).some(
       (one) =>
         (one.leaving?.kind === 'volume' && one.leaving.isUrgent) ||
         (one.serviceId === task.serviceId && one.slot !== task.slot && !isRunning(one)),
     )
-    return hasBegun ? { ...leaving, isUrgent: true } : leaving
+    const isAwaited = volume.slots.some(({ service, slot }) => {
+      const live = service === task.serviceName ? this.#view.tasksOfSlot(task.serviceId, slot).filter(isLive) : []
+      return live.length > 0 && live.every(({ nodeId }) => nodeId === '')
+    })
+    return hasBegun || isAwaited ? { ...leaving, isUrgent: true } : leaving
   }
 
   #ofNode(task: Task, node: Node): MoveReason | undefined {

@@ -126,7 +126,7 @@ export function isGivenUp(view: StoreView, slot: Replica, { folder, record, clai
   return isOfOtherStack && (home.spec.Availability === 'drain' || !nodeSuitsTask(home, slot))
 }
 
-/** Two servers must not run on one directory, so a replica of a database borrows no folder. */
+/** Two servers must not run on one directory, so a replica of a database borrows no folder or volume. */
 export function isOfDatabase(view: StoreView, { serviceName }: SlotSpec, { slots, hasDatabase }: Volume): boolean {
   const { spec = {} } = view.byName('service', serviceName) ?? {}
   if (databaseLabel(spec.Labels) === 'none') return false

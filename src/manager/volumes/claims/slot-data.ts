@@ -66,8 +66,7 @@ export function slotData(view: StoreView, task: Task, mount: DataMount): SlotDat
  */
 export function lendersTo(view: StoreView, task: Task, mount: DataMount, own: Volume): readonly Volume[] {
   const { copies, hasOneWriter } = mountSettings(view, task.serviceId, mount, own)
-  if (copies > 0 || hasOneWriter || own.move || own.restore) return []
-  if (mount.isBind && isOfDatabase(view, task, own)) return []
+  if (copies > 0 || hasOneWriter || own.move || own.restore || isOfDatabase(view, task, own)) return []
   // An imported slot waits for a node that has not joined yet. If it borrowed a volume meanwhile, it would stay on that data.
   if (own.slots.some((claim) => claim.serviceId === '' && isSlotOf(task, claim))) return []
   const downSince = view.get('node', own.nodeId)?.downSince
