@@ -166,6 +166,30 @@ t.test('a reader that may not run beside the data does not keep volumes from com
   t.same(moves(shop), ['va gathering n2'])
 })
 
+t.test('a running reader takes its own volume to the data that a writer begins elsewhere, if it can', async (t) => {
+  for (const hasOtherData of [false, true]) {
+    const shop = await start(t)
+    const reader = service('report', 'own uploads:ro')
+    await shop.deploy([reader])
+    await shop.deploy([reader, service('web', 'uploads', { on: '==n2' })])
+    t.equal(await places(shop, 'report', 'web'), 'n1 n2')
+    await survey(shop)
+    if (hasOtherData) await report(shop.cluster, 'n2', { name: 'uploads', stamp: 'n2-uploads' }, { name: 'own' })
+    await keep(shop.cluster)
+    await shop.pass(5_000)
+    await keep(shop.cluster)
+    t.same(moves(shop), hasOtherData ? [] : ['own gathering n2'])
+    if (!hasOtherData) {
+      const own = record(shop.cluster, 'n1', 'own')
+      await shop.cluster.write([updated(own, { move: { ...own.move!, phase: 'stopping' } })])
+      await keep(shop.cluster)
+      t.equal(await places(shop, 'report'), '', 'it stops for the last copy')
+      await finishMove(shop)
+    }
+    t.equal(await places(shop, 'report', 'web'), hasOtherData ? 'n1 n2' : 'n2 n2')
+  }
+})
+
 t.test('volumes that cannot come together stay, the task says why, and they move once one can', async (t) => {
   const shop = await start(t)
   const [a, b, both] = [

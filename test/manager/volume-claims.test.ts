@@ -160,7 +160,10 @@ t.test('a replica returns to data that it wrote last, if a restore has brought b
 t.test('a replica that only reads another volume does not follow the volume of its neighbour', async (t) => {
   const c = await start(spec([DATA, { ...READ, Source: 'settings', Target: '/settings' }], 2))
   t.equal(await places(c), 'n1 n2')
-  t.equal(misplacedTask(c.store, record(c)), undefined)
+  t.equal(
+    misplacedTask(c.store, record(c), () => true),
+    undefined,
+  )
 })
 
 t.test('a reader waits for the node of its writer, and moves there if it came first', async (t) => {

@@ -20,7 +20,7 @@ import { noTargetText, refusalsText } from './advice/no-target-text.ts'
 import { removed, updated } from './claims/binding.ts'
 import { hasReaders, misplacedTask } from './claims/misplaced-tasks.ts'
 import { folderObstacle, newcomerText } from './moves/folder-obstacles.ts'
-import { type Gathering, nextGathering } from './moves/gathering.ts'
+import { canGather, type Gathering, nextGathering } from './moves/gathering.ts'
 import { abandonMove, askToFollow, isFromCopy, isWanted, withMove } from './moves/moves.ts'
 import { copiedPart, foldersOf, readersAbove, tasksOnGroup } from './moves/moving-folders.ts'
 import { movingGroup, suitsAll } from './moves/moving-group.ts'
@@ -84,7 +84,7 @@ export function nextVolumeStep(view: StoreView, group: VolumeGroup, context: Kee
     // A user's restore replaces the volume's data, whatever else has become of it.
     const settled = volume.restore && !volume.restore.isForLoss ? [] : lineStep(view, volume, context)
     if (settled.length > 0) return write(settled)
-    const misplaced = misplacedTask(view, volume)
+    const misplaced = misplacedTask(view, volume, (task) => canGather(view, task))
     const writes = misplaced && dataMounts(misplaced).some(({ name, writes }) => writes && name === volume.spec.Name)
     const asked = askToFollow(view, [volume], misplaced ? [misplaced] : [], writes === true, context.nowMs)
     if (asked.length > 0) return write(asked)

@@ -47,7 +47,7 @@ function strayReader({ cluster, view, machine, task }: Running): string | undefi
     ({ name, writes }) =>
       !writes && contentsAt(machine, name).length === 0 && cluster.machines.some((one) => isWrittenOn(one, name)),
   )
-  return stray && !task.volumeNotice && !isTiedReader(cluster, task)
+  return stray && !task.volumeNotice && !isTiedReader(cluster, view, task)
     ? `reads an empty ${stray.name}, which is written elsewhere`
     : undefined
 }

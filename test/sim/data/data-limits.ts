@@ -2,6 +2,8 @@
 
 import { dataMounts } from '../../../src/api/mounts/data-mounts.ts'
 import type { Task } from '../../../src/api/objects.ts'
+import type { StoreView } from '../../../src/manager/store/types.ts'
+import { apartText } from '../../../src/manager/volumes/moves/gathering.ts'
 import type { SimulatedCluster } from '../cluster/simulated-cluster.ts'
 
 /** How the entry of each limit in docs/reference/known-limits.md begins. */
@@ -19,7 +21,7 @@ export function exempts(cluster: SimulatedCluster, limit: keyof typeof LIMIT_ROW
   return applies
 }
 
-export function isTiedReader(cluster: SimulatedCluster, task: Task): boolean {
+export function isTiedReader(cluster: SimulatedCluster, view: StoreView, task: Task): boolean {
   const hasOwnVolume = dataMounts(task).some(({ writes }) => writes)
-  return exempts(cluster, 'tiedReader', hasOwnVolume)
+  return exempts(cluster, 'tiedReader', hasOwnVolume && apartText(view, task) !== undefined)
 }

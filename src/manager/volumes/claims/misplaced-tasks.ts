@@ -13,8 +13,11 @@ import { isContested } from '../records/lines.ts'
 import { hasLastingSlot, stays, usersOf } from '../records/volume-users.ts'
 import { lendersTo, slotData } from './slot-data.ts'
 
-/** A task that belongs on the volume's node and runs elsewhere; undefined if there is none. */
-export function misplacedTask(view: StoreView, volume: Volume): Task | undefined {
+/**
+ * A task that belongs on the volume's node and runs elsewhere; undefined if there is none.
+ * @param canGather whether a reader's volumes can come together on one node. If not, its successor could run nowhere.
+ */
+export function misplacedTask(view: StoreView, volume: Volume, canGather: (task: Task) => boolean): Task | undefined {
   const isElsewhere = (task: Task): boolean =>
     isLive(task) && mayRun(task) && task.nodeId !== volume.nodeId && task.leaving?.kind !== 'volume'
   // The claim of any other folder follows a task that has started elsewhere, unless that task borrows.
@@ -35,7 +38,7 @@ export function misplacedTask(view: StoreView, volume: Volume): Task | undefined
     // One reader at a time, because the node may not have room for all.
     const reader = tasks.some(isChanging)
       ? undefined
-      : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume))
+      : tasks.find((task) => isElsewhere(task) && shouldRead(view, task, volume, canGather))
     if (reader) return reader
   }
   return undefined
@@ -60,7 +63,7 @@ function isChanging(task: Task): boolean {
   return isStarting(task) || (isLive(task) && task.leaving !== undefined)
 }
 
-function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
+function shouldRead(view: StoreView, task: Task, volume: Volume, canGather: (task: Task) => boolean): boolean {
   const mount = dataMounts(task).find(({ name, writes }) => !writes && name === volume.spec.Name)
   const node = view.get('node', volume.nodeId)
   if (!mount || !node || !hasLastingSlot(view, task)) return false
@@ -70,7 +73,7 @@ function shouldRead(view: StoreView, task: Task, volume: Volume): boolean {
   const isTiedHere = dataMounts(task).some(
     ({ name, writes }) => writes && view.volumeAt(task.nodeId, name)?.slots.length,
   )
-  return !isTiedHere && passes(filtersOfSlot(view, task), nodeInfoOf(node, view))
+  return passes(filtersOfSlot(view, task), nodeInfoOf(node, view)) && (!isTiedHere || canGather(task))
 }
 
 /**

@@ -41,6 +41,11 @@ export function nextGathering(view: StoreView, group: VolumeGroup): Gathering | 
   return undefined
 }
 
+/** Whether the task's volumes are on different nodes, and some can move to the others now. */
+export function canGather(view: StoreView, task: Task): boolean {
+  return optionsFor(view, task).some(({ obstacle }) => !obstacle)
+}
+
 /** Tells the user why the task waits, if its volumes are on different nodes and cannot come together; otherwise undefined. */
 export function apartText(view: StoreView, task: Task): string | undefined {
   const options = optionsFor(view, task)
