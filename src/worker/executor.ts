@@ -8,7 +8,7 @@ import type { HookPhase } from '../api/hooks/task-hooks.ts'
 import type { NextImage } from '../api/images/next-image.ts'
 import type { LogOptions } from '../api/logs/log-options.ts'
 import type { Config, Network, Secret, Task } from '../api/objects.ts'
-import type { FailedCheck, TaskCause } from '../api/observe/task-cause.ts'
+import type { FailedCheck, OtherServer, TaskCause } from '../api/observe/task-cause.ts'
 import type { Labels, NodeDescription, Platform, PortConfig } from '../api/spec.ts'
 import type { AssignedTask, RealPath } from '../api/worker-task.ts'
 import { CodedError } from '../lib/errors.ts'
@@ -108,6 +108,8 @@ export interface Databases {
     state: 'running' | 'exited',
     labelsOf: LabelsOf,
   ): Promise<readonly ServerContainer[]>
+  /** A running container that is no task, and has been created on one of these volumes since a task last ran there. */
+  plainWriter(containerId: string, volumes: readonly string[]): Promise<OtherServer | undefined>
   /** Makes the engine refuse to start an exited container. Does nothing if it runs. */
   disable(containerId: string): Promise<void>
   /** Moves the data of an exited container into the task's named volumes, and disables it. undefined if the engine has no anonymous ones. */

@@ -1,11 +1,13 @@
-// The move of an anonymous volume's files into a named volume, on real folders.
+// The move of an anonymous volume's files into a named volume, on real folders. And the plain containers that a task waits for.
 
 import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type Docker from 'dockerode'
 import t, { type Test } from 'tap'
+import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { hasMovedData, withDataOf } from '../../src/worker/docker/image-volumes.ts'
 import type { InspectedContainer } from '../../src/worker/docker/observed.ts'
+import { plainWriter } from '../../src/worker/docker/task-volumes.ts'
 
 const ANONYMOUS = 'a'.repeat(64)
 const MOUNT = { Type: 'volume', Source: 'named', Target: '/data' } as const
@@ -28,4 +30,25 @@ t.test('a container whose data has moved must not start again', async (t) => {
 
 t.test('data that cannot move stays usable, and replaces nothing', async (t) => {
   t.same(await move(t, { other: '' }), [ANONYMOUS, ['other'], false])
+})
+
+t.test('a task waits for a plain writer, unless that has run beside the last task', async (t) => {
+  const mount = { Name: 'named', Source: '/volumes/named', RW: true }
+  const ofTask = { Labels: { [TASK_ID_LABEL]: 'id' }, Mounts: [mount] }
+  const awaited = async (plain: object): Promise<string | undefined> => {
+    const docker = {
+      listContainers: async () => [
+        { ...ofTask, Id: 'next', State: 'created', Created: 300 },
+        { ...ofTask, Id: 'last', State: 'exited', Created: 10 },
+        { Id: 'plain', Names: ['/repair'], State: 'running', Created: 200, Mounts: [mount], ...plain },
+      ],
+      getContainer: () => ({ inspect: async () => ({ State: { FinishedAt: new Date(100_000).toISOString() } }) }),
+    } as unknown as Docker
+    return (await plainWriter(docker, 'next', ['named']))?.Container
+  }
+  t.equal(await awaited({}), 'repair')
+  t.equal(await awaited({ Mounts: [{ Source: '/volumes/named/sub', RW: true }] }), 'repair')
+  t.equal(await awaited({ Created: 50 }), undefined, 'a sidecar')
+  t.equal(await awaited({ Mounts: [{ ...mount, RW: false }] }), undefined, 'a reader')
+  t.equal(await awaited({ Mounts: [{ Source: '/', RW: true }] }), undefined, 'an agent that sees the whole host')
 })

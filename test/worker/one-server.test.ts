@@ -63,6 +63,21 @@ t.test('a server waits for another one and names it, also through a restart of t
   })
 })
 
+t.test('a task waits for a plain container that writes to its volume, if that allows one writer', async (t) => {
+  const { engine, manager, assign, after } = await node()
+  const wiki: ContainerSpec = { Image: 'wiki', Mounts: [{ Type: 'volume', Source: 'pages', Target: '/pages' }] }
+  engine.writtenByHand.add('pages')
+  t.equal(await assign({ ...task('sole', wiki), soleWriterOf: ['pages'] }), '')
+  t.same(manager.statuses.get('sole')?.cause, {
+    OtherServer: { Container: 'by-hand', Volume: 'pages', IsAwaited: true },
+  })
+  t.equal(await after(() => engine.writtenByHand.clear()), 'sole start')
+  t.match(manager.statuses.get('sole'), { state: 'running', cause: undefined })
+  const other = await node()
+  other.engine.writtenByHand.add('pages')
+  t.equal(await other.assign(task('any', wiki)), 'any start')
+})
+
 t.test('of two servers that are assigned at once, one starts, unless writers=any', async (t) => {
   t.equal(await (await node()).assign(task('a', SERVER), task('b', SERVER, { slot: 2 })), 'a start')
   t.equal(

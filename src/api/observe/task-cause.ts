@@ -3,6 +3,7 @@
 import { formatDuration } from '../../lib/go-text/fmt.ts'
 import { bytesSize } from '../../lib/go-text/units.ts'
 import { printable } from '../../lib/text/escape-units.ts'
+import { VOLUME } from '../settings/volumes.ts'
 
 export interface TaskCause {
   /** set if the kernel's OOM killer has killed a process of the task; `LimitBytes` is 0 if the task has no limit */
@@ -22,6 +23,8 @@ export interface TaskCause {
 export interface OtherServer {
   /** the container's name */
   readonly Container: string
+  /** set if the container is no server and no task, but writes to this volume, which allows one writer */
+  readonly Volume?: string
   /** set if the task waits for that container's end; otherwise both run */
   readonly IsAwaited?: true
 }
@@ -95,8 +98,14 @@ export function plainOutput(output: string): string {
   return printable(output.replace(COLOUR, ''))
 }
 
-function otherServerText({ Container, IsAwaited }: OtherServer): string {
-  return `${IsAwaited ? 'waits for' : 'runs beside'} container ${printable(Container)}, a database server on the same data`
+export function otherContainerText({ Container, Volume }: OtherServer): string {
+  return Volume === undefined
+    ? `container ${Container}, a database server on the same data`
+    : `container ${Container}, which writes to ${Volume}: the label ${VOLUME.writers.label}=1 allows no second writer`
+}
+
+function otherServerText(other: OtherServer): string {
+  return `${other.IsAwaited ? 'waits for' : 'runs beside'} ${printable(otherContainerText(other))}`
 }
 
 function memoryText({ LimitBytes, BelowLimit }: NonNullable<TaskCause['OutOfMemory']>): string {

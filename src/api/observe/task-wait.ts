@@ -6,6 +6,7 @@ import { shellText } from '../../lib/text/shell-text.ts'
 import { parseTime } from '../../lib/time/clock.ts'
 import type { DependencyCondition } from '../stacks/depends-on.ts'
 import { BINDS_LABEL } from '../volumes/labels.ts'
+import { type OtherServer, otherContainerText } from './task-cause.ts'
 
 export type TaskWait = (SchedulerWait | DerivedWait | WorkerWait) & {
   /** when the wait ends at the latest (RFC 3339); absent if it has no limit */
@@ -37,7 +38,7 @@ type DerivedWait =
   | { readonly For: 'stop-without-engine' | 'silent-node'; readonly TaskID: string; readonly Node: string }
   /** its node has not taken the task up, or does not answer */
   | { readonly For: 'worker'; readonly Node: string }
-  | { readonly For: 'database-server'; readonly Container: string }
+  | ({ readonly For: 'database-server' } & Pick<OtherServer, 'Container' | 'Volume'>)
 
 /** The kinds that a worker may report, apart from `hook`, `writer` and `disk`, which have details. */
 export const PLAIN_WORKER_WAITS = [
@@ -119,7 +120,7 @@ const AWAITED: { readonly [For in TaskWait['For']]: (wait: TaskWait & { readonly
   'silent-node': ({ TaskID, Node }) =>
     `the silent node ${Node}, where task ${TaskID.slice(0, ID_WIDTH)} may still be running`,
   worker: ({ Node }) => `a report from node ${Node}`,
-  'database-server': ({ Container }) => `container ${Container}, a database server on the same data`,
+  'database-server': otherContainerText,
   leader: ({ Node }) => `node ${Node} to hear from the leader`,
   engine: ({ Node }) => `the Docker Engine of node ${Node}`,
   secrets: ({ Node }) => `its secrets, configs and networks to reach node ${Node}`,

@@ -104,7 +104,10 @@ function nodeWait(view: StoreView, task: Task, nowMs: number): TaskWait | undefi
   const Node = nodeName(view, task.nodeId)
   if (node?.status.state !== 'ready' || state === 'assigned' || state === 'accepted') return { For: 'worker', Node }
   if (node.description.EngineOutage) return { For: 'engine', Node }
-  if (cause?.OtherServer?.IsAwaited) return { For: 'database-server', Container: cause.OtherServer.Container }
+  if (cause?.OtherServer?.IsAwaited) {
+    const { IsAwaited: _awaited, ...other } = cause.OtherServer
+    return { For: 'database-server', ...other }
+  }
   // From the state `accepted` on, only the worker writes the status.
   if (wait) return withDetails(view, task, wait as WorkerWait, nowMs)
   const For = impliedWait(task)

@@ -1,10 +1,11 @@
-// Tasks of a database that wait for another server on their data, or run beside one.
+// Tasks that wait for another database server or a plain container on their data, or run beside such a server.
 
 import { databaseRole } from '../../api/database/role.ts'
 import { reportedPlace } from '../../api/database/source.ts'
 import { type Service, type Task, taskName } from '../../api/objects.ts'
 import type { ProblemJson } from '../../api/observe/problems.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
+import { SOLE_WRITER_LABEL } from '../../api/observe/task-wait.ts'
 import { shellText } from '../../lib/text/shell-text.ts'
 import { redactedAnswer, wholeView } from '../rbac/scoped-view.ts'
 import type { StoreView } from '../store/types.ts'
@@ -24,7 +25,7 @@ function problemOf(
   view: StoreView,
   service: Service,
   task: Task,
-  { Container, IsAwaited }: OtherServer,
+  { Container, Volume, IsAwaited }: OtherServer,
 ): ProblemJson | undefined {
   const whole = wholeView(view)
   const node = whole.get('node', task.nodeId)
@@ -41,9 +42,11 @@ function problemOf(
     Kind: 'volume',
     Severity: IsAwaited && serves ? 'warning' : 'critical',
     Summary: IsAwaited
-      ? `${Name} waits for another database server on its data`
+      ? `${Name} waits for another ${Volume ? 'writer' : 'database server'} on its data`
       : `A container runs ${Name} a second time on its data`,
-    Cause: `${Container} on node ${host} runs a database server on ${mount?.Source ?? 'the same directory'}`,
+    Cause: Volume
+      ? `${Container} on node ${host} writes to ${Volume}, which has the label ${SOLE_WRITER_LABEL}`
+      : `${Container} on node ${host} runs a database server on ${mount?.Source ?? 'the same directory'}`,
     ...redactedAnswer(view, IsAwaited ? endOfWait(task, owner, Container, host) : endOfOverlap(Name, Container, host)),
     Since: '',
   })

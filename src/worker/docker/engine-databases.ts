@@ -7,6 +7,7 @@ import type { Container } from '../../api/database/guess.ts'
 import { databaseLabel, databaseRole } from '../../api/database/role.ts'
 import { type Program, programOf } from '../../api/database/twin.ts'
 import type { Task } from '../../api/objects.ts'
+import type { OtherServer } from '../../api/observe/task-cause.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
 import { type Clock, sleep } from '../../lib/time/clock.ts'
 import type { Databases, DataDirectory, LabelsOf, ServerContainer } from '../executor.ts'
@@ -16,6 +17,7 @@ import { keepDatabase } from './database-volumes.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import { STEP_NODE_LABEL } from './hook-plan.ts'
+import { plainName, plainWriter } from './task-volumes.ts'
 
 /** No network has this name. The engine connects a stopped container to it anyway, and names it when it refuses the next start. */
 const MISSING_NETWORK = 'swarmd-has-replaced-this-database-server'
@@ -64,11 +66,13 @@ export class EngineDatabases implements Databases {
       })
       const directory = await (written.includes(own.source) ? asked : Promise.race([asked.catch(unlessRefused), late]))
       if (!directory) return []
-      // The other names are links: /other/alias.
-      const name = Names?.find((one) => one.lastIndexOf('/') === 0)?.slice(1) ?? Id
-      return [{ containerId: Id, directory, name, taskId: Labels?.[TASK_ID_LABEL] }]
+      return [{ containerId: Id, directory, name: plainName({ Id, Names }), taskId: Labels?.[TASK_ID_LABEL] }]
     })
     return (await Promise.all(servers).finally(() => done.abort())).flat()
+  }
+
+  plainWriter(containerId: string, volumes: readonly string[]): Promise<OtherServer | undefined> {
+    return plainWriter(this.#engine.docker(), containerId, volumes)
   }
 
   keep(task: Task, containerId: string): Promise<void> {

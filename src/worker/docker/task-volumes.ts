@@ -1,11 +1,14 @@
 // Asks the engine which kinds of volumes a task's container gets. The spec alone does not show that.
 
 import { posix } from 'node:path'
+import type Docker from 'dockerode'
 import { mayBeShared } from '../../api/mounts/data-mounts.ts'
+import type { OtherServer } from '../../api/observe/task-cause.ts'
 import type { ContainerSpec } from '../../api/spec.ts'
-import { usesVolumePlugin } from './container-body.ts'
+import { parseTime } from '../../lib/time/clock.ts'
+import { TASK_ID_LABEL, usesVolumePlugin } from './container-body.ts'
 import { declaredVolumes } from './declared-volumes.ts'
-import { isEngineError } from './docker-over.ts'
+import { isEngineError, unlessGone } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import type { InspectedContainer } from './observed.ts'
 
@@ -53,11 +56,50 @@ export async function hasOtherWriter(
   const own = (Mounts ?? []).filter(({ Name = '' }) => names.includes(Name))
   if (own.length === 0) return false
   const others = (await engine.docker().listContainers()).filter((one) => one.Id !== Id)
-  return others
-    .flatMap((one) => one.Mounts ?? [])
-    .some(
-      ({ Name, Source, RW }) => RW && own.some((one) => one.Name === Name || `${Source}/`.startsWith(`${one.Source}/`)),
-    )
+  return others.some((other) => own.some((volume) => writesTo(other, volume)))
+}
+
+/**
+ * See `Databases.plainWriter`. An older container has run beside a task already, as a backup sidecar does. A wait for it would keep the
+ * service down for good.
+ */
+export async function plainWriter(
+  docker: Docker,
+  containerId: string,
+  names: readonly string[],
+): Promise<OtherServer | undefined> {
+  const all = await docker.listContainers({ all: true })
+  const isTask = ({ Labels }: Docker.ContainerInfo): boolean => Labels?.[TASK_ID_LABEL] !== undefined
+  for (const volume of all.find(({ Id }) => Id === containerId)?.Mounts ?? []) {
+    const { Name = '' } = volume
+    const writers = names.includes(Name) ? all.filter((one) => writesTo(one, volume)) : []
+    const [plain] = writers.filter((one) => !isTask(one) && ['running', 'paused'].includes(one.State)).sort(newestFirst)
+    if (!plain) continue
+    const [last] = writers.filter((one) => isTask(one) && one.State !== 'created').sort(newestFirst)
+    const { State } = (last && (await docker.getContainer(last.Id).inspect().catch(unlessGone))) ?? {}
+    const hasRunBeside = State && plain.Created < Math.floor(parseTime(State.FinishedAt) / 1000)
+    if (!hasRunBeside) return { Container: plainName(plain), Volume: Name }
+  }
+  return undefined
+}
+
+/** The other names are links: /other/alias. */
+export function plainName({ Id, Names }: Pick<Docker.ContainerInfo, 'Id' | 'Names'>): string {
+  return Names?.find((one) => one.lastIndexOf('/') === 0)?.slice(1) ?? Id
+}
+
+function newestFirst(a: Docker.ContainerInfo, b: Docker.ContainerInfo): number {
+  return b.Created - a.Created
+}
+
+function writesTo(
+  { Mounts }: Docker.ContainerInfo,
+  volume: { readonly Name?: string | undefined; readonly Source: string },
+): boolean {
+  return (Mounts ?? []).some(
+    ({ Name, Source, RW }) =>
+      RW && (Name === volume.Name || (volume.Source !== '' && `${Source}/`.startsWith(`${volume.Source}/`))),
+  )
 }
 
 /** Whether the container gets a volume without a name, from its spec or from its image. Another container would get an empty one. */

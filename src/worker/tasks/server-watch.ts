@@ -1,5 +1,6 @@
 // One database server at a time: if a task is a server, this looks for another one on its directory, before each start and while it runs.
 // The lock file of a server does not help, because it names a process that no other container can see.
+// Before its first start, a task also waits for a plain container on a volume that allows one writer.
 
 import { databaseLabel } from '../../api/database/role.ts'
 import { mountAt } from '../../api/mounts/data-mounts.ts'
@@ -42,7 +43,7 @@ export class ServerWatch {
   readonly #options: ServerWatchOptions
   #container: ObservedContainer
   #directory: DataDirectory | undefined
-  #otherName: string | undefined
+  #other: OtherServer | undefined
   /** set until the look that it begins has ended */
   #timer: Timer | undefined
   #isOver = false
@@ -50,7 +51,7 @@ export class ServerWatch {
   constructor(options: ServerWatchOptions) {
     this.#options = options
     this.#container = options.container
-    this.#otherName = options.reported?.Container
+    this.#other = options.reported
   }
 
   get isServer(): boolean {
@@ -75,14 +76,15 @@ export class ServerWatch {
   }
 
   get other(): OtherServer | undefined {
-    if (this.#otherName === undefined) return undefined
-    return { Container: this.#otherName, ...(this.#container.state !== 'running' && { IsAwaited: true }) }
+    if (!this.#other) return undefined
+    const { IsAwaited: _reported, ...other } = this.#other
+    return { ...other, ...(this.#container.state !== 'running' && { IsAwaited: true }) }
   }
 
   follow(container: ObservedContainer): void {
     this.#container = container
     const runs = container.state === 'running'
-    if (this.#isOver || this.#timer || (!runs && this.#otherName === undefined)) return
+    if (this.#isOver || this.#timer || (!runs && !this.#other)) return
     const { clock, log, task } = this.#options
     this.#timer = clock.setTimer(LOOK_EVERY_MS[runs && this.#directory ? 'running' : 'waiting'], () => {
       void this.findsOther()
@@ -107,9 +109,14 @@ export class ServerWatch {
    * @throws {CodedError} OTHER_SERVER; and as an executor does
    */
   async startAlone<T>(start: () => Promise<T>): Promise<T> {
-    const { databases, starts, mayRestart } = this.#options
+    const { databases, starts, mayRestart, task } = this.#options
+    const startIfFree = async (): Promise<T> => {
+      if (await this.findsOther())
+        throw new CodedError('OTHER_SERVER', `container ${this.#other?.Container} has the same data`)
+      return start()
+    }
     const directory = await this.#guarded()
-    if (!directory) return start()
+    if (!directory) return task.soleWriterOf ? startIfFree() : start()
     return starts.run(directory.path, async () => {
       for (const { containerId, taskId = '' } of await otherServers(
         this.#options,
@@ -118,9 +125,7 @@ export class ServerWatch {
         'exited',
       ))
         if (!mayRestart(taskId)) await databases.disable(containerId)
-      if (await this.findsOther())
-        throw new CodedError('OTHER_SERVER', `container ${this.#otherName} runs a database server on the same data`)
-      return start()
+      return startIfFree()
     })
   }
 
@@ -128,12 +133,19 @@ export class ServerWatch {
   async findsOther(): Promise<boolean> {
     const directory = await this.#guarded()
     const others = directory ? await otherServers(this.#options, directory, this.#container, 'running') : []
+    const { databases, task } = this.#options
+    const { containerId, state } = this.#container
+    const guardedVolumes = state === 'created' ? task.soleWriterOf : undefined
+    const [Container] = others.map(({ name }) => name).sort()
+    const other = Container
+      ? { Container }
+      : guardedVolumes && (await databases.plainWriter(containerId, guardedVolumes))
     // A task that waits may turn out to be no server, when a leader tells that it is one-shot work.
-    const hasNews = this.#directory !== undefined || this.#otherName !== undefined
-    this.#otherName = others.map(({ name }) => name).sort()[0]
+    const hasNews = this.#directory !== undefined || this.#other !== undefined || other !== undefined
+    this.#other = other
     if (hasNews && !this.#isOver) this.#options.onLook(others)
-    if (!directory) this.close()
-    return others.length > 0
+    if (!directory && !guardedVolumes) this.close()
+    return other !== undefined
   }
 
   async #guarded(): Promise<DataDirectory | undefined> {

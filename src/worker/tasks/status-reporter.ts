@@ -122,6 +122,8 @@ export class StatusReporter {
       !container.startPeriodMs &&
       !container.intervalMs &&
       !entry.server?.isServer &&
+      !entry.server?.other &&
+      !status.cause?.OtherServer &&
       !container.failedCheck &&
       !reportedHealth(entry) &&
       !container.outOfMemory &&

@@ -54,6 +54,11 @@ export function simulatedDatabases(engine: SimulatedEngine): Databases {
       return (await Promise.all(servers)).flat()
     },
 
+    async plainWriter(_containerId, volumes) {
+      const Volume = volumes.find((name) => engine.writtenByHand.has(name))
+      return Volume === undefined ? undefined : { Container: 'by-hand', Volume }
+    },
+
     async disable(containerId) {
       if (!engine.runs(containerId)) engine.disabled.add(containerId)
     },
