@@ -108,6 +108,24 @@ t.test('the volume of a replica that was scaled away makes room, but never that 
   t.match(targetObstacle(c.store, [record(c, 'n2')], 'n1'), 'other tasks have their own volume')
 })
 
+t.test('a renamed replica keeps the data of its number, unless fewer replicas need the oldest data', async (t) => {
+  for (const [first, expected] of [
+    [2, 'n1 n2'],
+    [1, 'n2 n1'],
+  ] as const) {
+    const c = await start(spec([DATA], 2))
+    const younger = record(c).slots.map((claim) => ({ ...claim, since: formatTime(c.clock.wallMs()) }))
+    await c.write([updated(record(c), { slots: younger })])
+    await remove(c, 'db')
+    await c.create('renamed', spec([DATA], first))
+    await c.clock.advance(10_000)
+    await c.scale('renamed', 2)
+    t.equal(await places(c, 'renamed'), expected)
+    await c.scale('renamed', 1)
+    t.equal(await places(c, 'renamed'), 'n2')
+  }
+})
+
 t.test('a renamed service waits for the data of the old one, replica by replica', async (t) => {
   const c = await start(spec([COPIED], 2))
   await c.takeDown('n1')

@@ -8,6 +8,7 @@ import { compareText } from '../../../lib/text/compare-text.ts'
 import type { StoreView } from '../../store/types.ts'
 import { followsBindData, writesTo } from '../../tasks/bind-data.ts'
 import { slotOf } from '../../tasks/mount-settings.ts'
+import { replicas, serviceKind } from '../../tasks/service-settings.ts'
 import { admits, hasContents, isInService, isLeft, mayHaveContents, usersOf } from '../records/volume-users.ts'
 
 /**
@@ -60,7 +61,8 @@ export function seniorityOfNew(view: StoreView, task: Task, since: string): stri
 }
 
 /**
- * The volume of this name that the slot inherits from a removed service: the first slot gets the data of the most senior slot, and so on.
+ * The volume of this name that the slot inherits from a removed service: that of the slot with its number. If the service
+ * has other numbers, the first slot gets the data of the most senior slot, and so on, so that the oldest data stays in use.
  * If several removed services claim volumes of this name, it prefers one with reachable data, and then the newest claim.
  */
 export function leftTo(view: StoreView, heir: SlotSpec, { name, isPerSlot }: DataMount): Volume | undefined {
@@ -72,7 +74,7 @@ export function leftTo(view: StoreView, heir: SlotSpec, { name, isPerSlot }: Dat
   const offers = [...new Set(newestFirst.map(({ service }) => service))].flatMap((former) => {
     const all = view.volumesOfService(former).flatMap(({ slots }) => slots.filter(({ service }) => service === former))
     const order = [...new Set(all.sort(bySeniority).map((claim) => claim.slot))]
-    const own = isPerSlot ? slot : order[Math.max(slot, 1) - 1]
+    const own = isPerSlot || keepsNumbers(view, serviceName, former, order) ? slot : order[Math.max(slot, 1) - 1]
     if (own === undefined) return []
     const volume = view.volumesOfSlot(former, own).find(({ spec }) => spec.Name === name)
     const count = (of: string): number => volume?.slots.filter(({ service }) => service === of).length ?? 0
@@ -80,6 +82,19 @@ export function leftTo(view: StoreView, heir: SlotSpec, { name, isPerSlot }: Dat
     return [count(serviceName) < count(former) ? volume : undefined]
   })
   return offers.find((volume) => volume && hasContents(volume) && admits(view, heir, volume)) ?? offers[0]
+}
+
+/** Whether the heir has the same slots as the removed service, and none has taken the data of another number yet. */
+function keepsNumbers(view: StoreView, heir: string, former: string, slots: readonly number[]): boolean {
+  const { spec } = view.byName('service', heir) ?? {}
+  const count = spec && serviceKind(spec) === 'replicated' ? replicas(spec) : 0
+  const isRenumbered = ({ slots: claims }: Volume): boolean =>
+    claims.some(
+      ({ service, slot }) => service === heir && !claims.some((one) => one.service === former && one.slot === slot),
+    )
+  return (
+    slots.length === count && slots.every((slot) => slot <= count) && !view.volumesOfService(former).some(isRenumbered)
+  )
 }
 
 /** Other volumes of this name that may have data, left by removed services that never used this volume. */
