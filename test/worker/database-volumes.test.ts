@@ -1,4 +1,4 @@
-// The move of an anonymous volume's files into a named volume, on real folders. And the plain containers that a task waits for.
+// The move of an anonymous volume's files into a named volume, on real folders. And the other containers that a task waits for.
 
 import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,6 +7,7 @@ import t, { type Test } from 'tap'
 import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { hasMovedData, withDataOf } from '../../src/worker/docker/image-volumes.ts'
 import type { InspectedContainer } from '../../src/worker/docker/observed.ts'
+import { lockingPid, runsPostgres } from '../../src/worker/docker/running-postgres.ts'
 import { plainWriter } from '../../src/worker/docker/task-volumes.ts'
 
 const ANONYMOUS = 'a'.repeat(64)
@@ -51,4 +52,27 @@ t.test('a task waits for a plain writer, unless that has run beside the last tas
   t.equal(await awaited({ Created: 50 }), undefined, 'a sidecar')
   t.equal(await awaited({ Mounts: [{ ...mount, RW: false }] }), undefined, 'a reader')
   t.equal(await awaited({ Mounts: [{ Source: '/', RW: true }] }), undefined, 'an agent that sees the whole host')
+})
+
+t.test('a PostgreSQL is found by the process that its lock file names', async (t) => {
+  const link = (target: string) => t.fixture('symlink', target)
+  const process = (exe: string, cwd: string, mounts = 'mnt:[1]') => ({
+    exe: link(exe),
+    cwd: link(`../../../../${cwd}`),
+    ns: { mnt: link(mounts) },
+  })
+  const proc = {
+    7: process('/usr/bin/postgres', 'data'),
+    8: process('/bin/bash', 'data'),
+    9: process('/usr/bin/postgres', 'other'),
+    10: process('/usr/bin/postgres', 'data', 'mnt:[2]'),
+  }
+  const root = t.testdir({
+    data: { 'postmaster.pid': '7\n/var/lib/postgresql/data\n' },
+    other: {},
+    container: { ns: { mnt: link('mnt:[1]') }, root: { proc } },
+  })
+  t.same([await lockingPid(join(root, 'data')), await lockingPid(join(root, 'other'))], ['7', undefined])
+  const found = ['7', '8', '9', '10', '11'].map((pid) => runsPostgres(join(root, 'container'), pid, join(root, 'data')))
+  t.same(await Promise.all(found), [true, false, false, false, false])
 })

@@ -6,6 +6,7 @@ import type Docker from 'dockerode'
 import type { Container } from '../../api/database/guess.ts'
 import { databaseLabel, databaseRole } from '../../api/database/role.ts'
 import { type Program, programOf } from '../../api/database/twin.ts'
+import { overlaps } from '../../api/mounts/bind-sources.ts'
 import type { Task } from '../../api/objects.ts'
 import type { OtherServer } from '../../api/observe/task-cause.ts'
 import type { Labels, MountSpec } from '../../api/spec.ts'
@@ -17,6 +18,7 @@ import { keepDatabase } from './database-volumes.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import { STEP_NODE_LABEL } from './hook-plan.ts'
+import { lockingPid, runsPostgres } from './running-postgres.ts'
 import { plainName, plainWriter } from './task-volumes.ts'
 
 /** No network has this name. The engine connects a stopped container to it anyway, and names it when it refuses the next start. */
@@ -25,16 +27,24 @@ const MISSING_NETWORK = 'swarmd-has-replaced-this-database-server'
 const UNRELATED_WAIT_MS = 3_000
 const MAX_KNOWN = 4_096
 
+interface EngineDatabasesOptions {
+  readonly nodeId: string
+  readonly clock: Clock
+  readonly engineProc?: string
+}
+
 export class EngineDatabases implements Databases {
   readonly #engine: EngineClient
   readonly #nodeId: string
   readonly #clock: Clock
+  readonly #proc: string
   /** by container id and database label; a container's command and mounts never change */
   readonly #directories = new Map<string, Promise<DataDirectory | undefined>>()
   /** by container id */
   readonly #writers = new Map<string, Promise<Writer | undefined>>()
 
-  constructor(engine: EngineClient, { nodeId, clock }: { readonly nodeId: string; readonly clock: Clock }) {
+  constructor(engine: EngineClient, { nodeId, clock, engineProc = '/proc' }: EngineDatabasesOptions) {
+    this.#proc = engineProc
     this.#engine = engine
     this.#nodeId = nodeId
     this.#clock = clock
@@ -59,9 +69,12 @@ export class EngineDatabases implements Databases {
       const written = (Mounts ?? []).flatMap(({ Name, Source, RW }) => (RW ? Name || Source : []))
       if (written.length === 0) return []
       const labels = labelsOf(Labels?.[TASK_ID_LABEL])
+      const mayReach = written.includes(own.source) || Mounts.some(({ Source, RW }) => RW && overlaps(Source, own.path))
+      const mayHide = state === 'running' && mayReach && databaseLabel(labels) === undefined
       const asked = serverOn(own, {
         labels,
-        directory: () => this.directoryOf(Id, labels),
+        directory: async () =>
+          (await this.directoryOf(Id, labels)) ?? (mayHide ? this.#hiddenServer(Id, own) : undefined),
         writer: () => remembered(this.#writers, Id, () => findWriter(this.#engine.docker(), Id)),
       })
       const directory = await (written.includes(own.source) ? asked : Promise.race([asked.catch(unlessRefused), late]))
@@ -69,6 +82,15 @@ export class EngineDatabases implements Databases {
       return [{ containerId: Id, directory, name: plainName({ Id, Names }), taskId: Labels?.[TASK_ID_LABEL] }]
     })
     return (await Promise.all(servers).finally(() => done.abort())).flat()
+  }
+
+  /** Not remembered, because a container may start and stop such a server at any time. */
+  async #hiddenServer(containerId: string, own: DataDirectory): Promise<DataDirectory | undefined> {
+    const pid = await lockingPid(own.path)
+    if (pid === undefined) return undefined
+    const inspected = await this.#engine.docker().getContainer(containerId).inspect().catch(unlessGone)
+    const runs = inspected && (await runsPostgres(`${this.#proc}/${inspected.State.Pid}`, pid, own.path))
+    return runs ? { ...own, isConditional: false } : undefined
   }
 
   plainWriter(containerId: string, volumes: readonly string[]): Promise<OtherServer | undefined> {
