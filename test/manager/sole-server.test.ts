@@ -7,6 +7,7 @@ import { planText } from '../../src/cli/commands/stack/plan-text.ts'
 import { writerWarnings } from '../../src/manager/control/services/writer-warnings.ts'
 import { planStackDeployment } from '../../src/manager/control/stacks/stack-plan.ts'
 import { AssignmentSet } from '../../src/manager/dispatcher/assignment-set.ts'
+import { otherServerProblems } from '../../src/manager/problems/other-servers.ts'
 import { isSoleServer } from '../../src/manager/tasks/sole-server.ts'
 import { DirtyTasks } from '../../src/manager/tasks/task-dirty.ts'
 import { replicatedSpec, SmallCluster } from './support/small-cluster.ts'
@@ -81,6 +82,22 @@ t.test('writers=any replaces a task that waits for another server, and no other'
   const cause = { OtherServer: { Container: 'rescue', IsAwaited: true } } as const
   t.notOk(dirty.has(task, undefined))
   t.ok(dirty.has({ ...task, status: { ...task.status, cause } }, undefined))
+})
+
+t.test('a plain container that holds up a task is not called a database', async (t) => {
+  const cluster = await running(spec(labelled('1')))
+  const { id: taskId, status } = cluster.running('db')[0]!
+  const cause = { OtherServer: { Container: 'repair', Volume: 'data', IsAwaited: true } } as const
+  await cluster.write([
+    { kind: 'task-status', taskId, status: { ...status, cause, timestamp: '2026-02-01T00:00:00Z' } },
+  ])
+  t.match(otherServerProblems(cluster.store, cluster.service('db')), [
+    {
+      Summary: 'db waits for another writer on its data',
+      Cause: 'repair on node n1 writes to data, which has the label io.swarmctl.writers=1',
+      Command: 'docker stop repair',
+    },
+  ])
 })
 
 t.test('start-first warns at first, and whenever it replaces a writer', async (t) => {
