@@ -6,8 +6,8 @@ import type Docker from 'dockerode'
 import t, { type Test } from 'tap'
 import { TASK_ID_LABEL } from '../../src/worker/docker/container-body.ts'
 import { hasMovedData, withDataOf } from '../../src/worker/docker/image-volumes.ts'
+import { lockingPid, runsServer } from '../../src/worker/docker/locking-server.ts'
 import type { InspectedContainer } from '../../src/worker/docker/observed.ts'
-import { lockingPid, runsPostgres } from '../../src/worker/docker/running-postgres.ts'
 import { plainWriter } from '../../src/worker/docker/task-volumes.ts'
 
 const ANONYMOUS = 'a'.repeat(64)
@@ -73,6 +73,6 @@ t.test('a PostgreSQL is found by the process that its lock file names', async (t
     container: { ns: { mnt: link('mnt:[1]') }, root: { proc } },
   })
   t.same([await lockingPid(join(root, 'data')), await lockingPid(join(root, 'other'))], ['7', undefined])
-  const found = ['7', '8', '9', '10', '11'].map((pid) => runsPostgres(join(root, 'container'), pid, join(root, 'data')))
+  const found = ['7', '8', '9', '10', '11'].map((pid) => runsServer(join(root, 'container'), pid, join(root, 'data')))
   t.same(await Promise.all(found), [true, false, false, false, false])
 })

@@ -18,7 +18,7 @@ import { keepDatabase } from './database-volumes.ts'
 import { unlessGone, unlessRefused } from './docker-over.ts'
 import type { EngineClient } from './engine-client.ts'
 import { STEP_NODE_LABEL } from './hook-plan.ts'
-import { lockingPid, runsPostgres } from './running-postgres.ts'
+import { lockingPid, runsServer } from './locking-server.ts'
 import { plainName, plainWriter } from './task-volumes.ts'
 
 /** No network has this name. The engine connects a stopped container to it anyway, and names it when it refuses the next start. */
@@ -89,7 +89,7 @@ export class EngineDatabases implements Databases {
     const pid = await lockingPid(own.path)
     if (pid === undefined) return undefined
     const inspected = await this.#engine.docker().getContainer(containerId).inspect().catch(unlessGone)
-    const runs = inspected && (await runsPostgres(`${this.#proc}/${inspected.State.Pid}`, pid, own.path))
+    const runs = inspected && (await runsServer(`${this.#proc}/${inspected.State.Pid}`, pid, own.path))
     return runs ? { ...own, isConditional: false } : undefined
   }
 

@@ -1,21 +1,18 @@
-// Finds a PostgreSQL that a script, `pg_ctl` or a supervisor has started, so that its container's command does not show it. The other servers
-// that the cluster knows lock their directory against other containers themselves.
+// Finds a database server that a script or a supervisor has started, so that its container's command does not show it.
 
 import { constants } from 'node:fs'
 import { open, readlink, stat } from 'node:fs/promises'
+import { LOCK_FILE, pidInLockFile, writesLockFile } from '../../api/database/lock-file.ts'
 
-/** The kernel appends the last word if an upgrade has replaced the program. */
-const SERVER = /\/(postgres|postmaster)( \(deleted\))?$/
 const PID_BYTES = 16
 
 /** The process that the directory's lock file names, as the server's container counts it; undefined if there is none. */
 export async function lockingPid(directory: string): Promise<string | undefined> {
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
   try {
-    const file = await open(`${directory}/postmaster.pid`, flags)
+    const file = await open(`${directory}/${LOCK_FILE}`, flags)
     const { buffer } = await file.read({ buffer: Buffer.alloc(PID_BYTES) }).finally(() => file.close())
-    // A server in single-user mode writes its number with a minus.
-    return /^-?(\d+)\n/.exec(buffer.toString())?.[1]
+    return pidInLockFile(buffer.toString())
   } catch {
     return undefined
   }
@@ -25,10 +22,10 @@ export async function lockingPid(directory: string): Promise<string | undefined>
  * Whether that process of the container is a server on the directory. The number alone proves nothing: a crash leaves the file behind.
  * @param container the folder of the container's first process in /proc
  */
-export async function runsPostgres(container: string, pid: string, directory: string): Promise<boolean> {
+export async function runsServer(container: string, pid: string, directory: string): Promise<boolean> {
   const server = `${container}/root/proc/${pid}`
   try {
-    if (!SERVER.test(await readlink(`${server}/exe`))) return false
+    if (!writesLockFile(await readlink(`${server}/exe`))) return false
     // A container may see the processes of another one.
     if ((await readlink(`${server}/ns/mnt`)) !== (await readlink(`${container}/ns/mnt`))) return false
     const [used, own] = await Promise.all([stat(`${server}/cwd`, { bigint: true }), stat(directory, { bigint: true })])
