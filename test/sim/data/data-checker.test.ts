@@ -284,18 +284,22 @@ t.test('a reader does not start on an empty volume because a writer once was ass
   t.match(found, /newest data: reader/)
 })
 
-t.test('a running reader has to follow the writer, unless its own volume or its constraints hold it', async (t) => {
-  const complaints = async (own: readonly MountSpec[] = [], Constraints: readonly string[] = []) => {
-    const play = new Play({}, {})
-    const Mounts = [{ Type: 'volume', Source: NAME, Target: '/data', ReadOnly: true } as const, ...own]
-    await play.run('w3', { serviceName: 'reader', spec: { ContainerSpec: { Mounts }, Placement: { Constraints } } })
-    await play.run('w2')
-    return play.checker.complaints()
-  }
-  t.same(await complaints(), ['reader.1 on w3 reads an empty data, which is written elsewhere'])
-  t.same(await complaints([{ Type: 'volume', Source: 'notes', Target: '/notes' }]), [])
-  t.same(await complaints([], ['node.id==w3']), [])
-})
+t.test(
+  'a running reader has to follow the writer, also with a volume of its own, unless its constraints hold it',
+  async (t) => {
+    const complaints = async (own: readonly MountSpec[] = [], Constraints: readonly string[] = []) => {
+      const play = new Play({}, {})
+      const Mounts = [{ Type: 'volume', Source: NAME, Target: '/data', ReadOnly: true } as const, ...own]
+      await play.run('w3', { serviceName: 'reader', spec: { ContainerSpec: { Mounts }, Placement: { Constraints } } })
+      await play.run('w2')
+      return play.checker.complaints()
+    }
+    const stray = ['reader.1 on w3 reads an empty data, which is written elsewhere']
+    t.same(await complaints(), stray)
+    t.same(await complaints([{ Type: 'volume', Source: 'notes', Target: '/notes' }]), stray)
+    t.same(await complaints([], ['node.id==w3']), [])
+  },
+)
 
 t.test('a scale down keeps the oldest data, unless the operator has given it up', async (t) => {
   const complaints = async (before: (play: Play) => unknown) => {
