@@ -108,6 +108,24 @@ t.test('the volume of a replica that was scaled away makes room, but never that 
   t.match(targetObstacle(c.store, [record(c, 'n2')], 'n1'), 'other tasks have their own volume')
 })
 
+t.test('a renamed replica keeps the data of its number, unless fewer replicas need the oldest data', async (t) => {
+  for (const [first, expected] of [
+    [2, 'n1 n2'],
+    [1, 'n2 n1'],
+  ] as const) {
+    const c = await start(spec([DATA], 2))
+    const younger = record(c).slots.map((claim) => ({ ...claim, since: formatTime(c.clock.wallMs()) }))
+    await c.write([updated(record(c), { slots: younger })])
+    await remove(c, 'db')
+    await c.create('renamed', spec([DATA], first))
+    await c.clock.advance(10_000)
+    await c.scale('renamed', 2)
+    t.equal(await places(c, 'renamed'), expected)
+    await c.scale('renamed', 1)
+    t.equal(await places(c, 'renamed'), 'n2')
+  }
+})
+
 t.test('a renamed service waits for the data of the old one, replica by replica', async (t) => {
   const c = await start(spec([COPIED], 2))
   await c.takeDown('n1')
@@ -160,7 +178,10 @@ t.test('a replica returns to data that it wrote last, if a restore has brought b
 t.test('a replica that only reads another volume does not follow the volume of its neighbour', async (t) => {
   const c = await start(spec([DATA, { ...READ, Source: 'settings', Target: '/settings' }], 2))
   t.equal(await places(c), 'n1 n2')
-  t.equal(misplacedTask(c.store, record(c)), undefined)
+  t.equal(
+    misplacedTask(c.store, record(c), () => true),
+    undefined,
+  )
 })
 
 t.test('a reader waits for the node of its writer, and moves there if it came first', async (t) => {
