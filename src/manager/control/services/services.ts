@@ -45,10 +45,10 @@ import { isDown } from '../../tasks/slots.ts'
 import { withoutStop } from '../../tasks/stopped-service.ts'
 import { type ControlContext, proposeRemoval } from '../context.ts'
 import { beginsWithOne, equalsOne, type Filters, hasLabels } from '../filters.ts'
+import { checkLeftVolumes } from './check-left-volumes.ts'
 import { checkScaleUp } from './check-scale-up.ts'
 import { externalMoveWarnings } from './external-move-warnings.ts'
 import { freshStartWarnings } from './fresh-start-warnings.ts'
-import { leftVolumeWarnings } from './left-volume-warnings.ts'
 import { publishOnWarnings } from './publish-on-warnings.ts'
 import { randomName } from './random-name.ts'
 import { roleLine } from './role-line.ts'
@@ -145,7 +145,7 @@ export async function updateService(context: ControlContext, request: ServiceUpd
       ...lastOldTasksWarning(wholeView(view), current, next),
       ...(rollback
         ? keptPortsWarning(current.previousSpec ?? {}, next.spec)
-        : [...skippedStepsWarning(spec, current), ...leftVolumeWarnings(view, spec, current.spec)]),
+        : [...skippedStepsWarning(spec, current), ...checkLeftVolumes(view, spec, current.spec)]),
     ]
     return [...givingWay(wholeView(view), [next.spec]).map(updateTo), ...transaction]
   })

@@ -10,8 +10,8 @@ import type { StoreView } from '../../store/types.ts'
 import { composeFolders } from '../../tasks/compose-folders.ts'
 import { rollbackWarning } from '../../tasks/external-rollback.ts'
 
-/** @throws {CodedError} INVALID_ARGUMENT */
-export function leftVolumeWarnings(view: StoreView, spec: ServiceSpec, before: ServiceSpec): readonly string[] {
+/** @returns the warnings @throws {CodedError} INVALID_ARGUMENT */
+export function checkLeftVolumes(view: StoreView, spec: ServiceSpec, before: ServiceSpec): readonly string[] {
   const volumes = placesOf(before).flatMap(({ source }) => view.volumesNamed(source).map((volume) => volume.spec))
   const warning = rollbackWarning([spec, before])
   const folders = composeFolders(view, before.Labels?.[STACK_LABEL]).map(({ Path }) => Path)
