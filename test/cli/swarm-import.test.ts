@@ -6,6 +6,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { projectRoot } from '../../lab/layout.ts'
 import { nodeInfoOf } from '../../src/manager/placement/cluster-map.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
+import { folderTies } from '../../src/manager/tasks/folder-ties.ts'
+import { slotOf } from '../../src/manager/tasks/mount-settings.ts'
 import { volumeFilter } from '../../src/manager/volumes/placement/volume-filter.ts'
 import { asDockerEngine } from '../support/as-docker-engine.ts'
 import { aNode, aTask, statusOf } from '../support/objects.ts'
@@ -298,3 +301,39 @@ t.test('a replica whose node has yet to join does not start on the volume of ano
     [true, false],
   )
 })
+
+t.test(
+  'a replica waits for the node with its folder, but not for one with its logs or an unwanted folder',
+  async (t) => {
+    const to = await serve(t)
+    const binding = (Source: string, Target: string, Labels = {}): string =>
+      JSON.stringify({
+        Labels,
+        TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts: [{ Type: 'bind', Source, Target }] } },
+      })
+    const services = [
+      `wiki: ${binding('/srv/wiki/', '/data')}`,
+      `web: ${binding('/srv/logs', '/var/log/web')}`,
+      `cache: ${binding('/srv/cache', '/data', { 'io.swarmctl.binds': 'anywhere' })}`,
+    ]
+    const file = to.write(
+      'f.yml',
+      `format: 2\nplaces: {wiki.1: n2, web.1: n2, cache.1: n2}\nservices: {${services.join()}}\n`,
+    )
+    const { stdout, stderr } = await to.run(['swarm', 'import', '--apply', file, '--yes', '-d'])
+    t.match(stdout, 'wiki: starts only with its data on n2')
+    t.match(stderr, 'cache, web may start on another node')
+    const { store } = to.cluster
+    const ties = (name: string) =>
+      folderTies(store, slotOf(store.byName('service', name)!, 1)).map(({ record }) => [
+        record.nodeId,
+        record.spec.Name,
+      ])
+    t.strictSame(['wiki', 'web', 'cache'].map(ties), [[['n2', '/srv/wiki']], [], []])
+
+    const node = store.get('node', 'worker')!
+    const BindSources = { '/srv/wiki': 'network' } as const
+    to.cluster.apply([updateTo({ ...node, description: { ...node.description, BindSources } })])
+    t.strictSame(ties('wiki'), [], 'nor for a folder that another node has on a share')
+  },
+)

@@ -92,7 +92,11 @@ export function lacksContents(node: Node, path: string): boolean {
 export function isOnShare(view: StoreView, node: Node | undefined, path: string): boolean {
   if (node?.description.BindSources?.[path] !== 'unknown') return isSharedPath(node, path)
   const { hadContents, hasDatabase } = view.volumeAt(node.id, path) ?? {}
-  if (hadContents || hasDatabase) return false
+  return !hadContents && !hasDatabase && hasShareAt(view, path)
+}
+
+/** Whether any node has a network file system at the path. */
+export function hasShareAt(view: StoreView, path: string): boolean {
   return view.list('node').some(({ description }) => description.BindSources?.[path] === 'network')
 }
 

@@ -11,7 +11,7 @@ import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { VolumeSlot } from '../../api/volumes/record.ts'
 import { compareText } from '../../lib/text/compare-text.ts'
 import type { StoreView } from '../store/types.ts'
-import { folderMark, hasSameFolder, isOnShare } from './bind-data.ts'
+import { folderMark, hasSameFolder, hasShareAt, isOnShare } from './bind-data.ts'
 import { heldComposeFolders } from './compose-folders.ts'
 import { dependsOnNodeState, nodeMeets, nodeSuitsTask, taskConstraints } from './constraint.ts'
 import { slotOf } from './mount-settings.ts'
@@ -170,6 +170,8 @@ function holds(view: StoreView, slot: Replica, one: FolderClaim): boolean {
   const { record } = one
   if (isReplacing(record)) return true
   const home = view.get('node', record.nodeId)
+  // The node of an imported folder may have yet to join. The others tell whether the path is shared storage.
+  if (record.awaits === 'node' && hasShareAt(view, record.spec.Name)) return false
   if (isOnShare(view, home, record.spec.Name) || isGivenUp(view, slot, one)) return false
   return slot.oneOff !== undefined || !mayLeave(view, slot, record) || mayReturn(view, slot, home)
 }

@@ -1,11 +1,12 @@
 // Decides how the services of an import file find their data again. swarmd gets a claim for each slot's volume, and makes the task wait for
 // that volume. Other clusters get placement constraints. Services for which neither works get a warning.
 
+import { dataFolders } from '../../../../api/mounts/data-folders.ts'
 import type { DataMount } from '../../../../api/mounts/data-mounts.ts'
 import type { Labels, NodeSpec, ServiceSpec } from '../../../../api/spec.ts'
 import { dependenciesOf } from '../../../../api/stacks/depends-on.ts'
 import type { VolumeClaimJson, VolumeJson } from '../../../../api/volumes/json.ts'
-import { BINDS_LABEL, labelledToStay, VOLUMES_LABEL } from '../../../../api/volumes/labels.ts'
+import { labelledToStay } from '../../../../api/volumes/labels.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
 import { CliError } from '../../../line/cli-error.ts'
 import { PROGRAM } from '../../../line/program.ts'
@@ -19,6 +20,7 @@ import {
   pinOf,
   replicasOf,
   type SlotPlaces,
+  slotSpec,
   withPin,
 } from './places.ts'
 import type { SwarmFile } from './swarm-file.ts'
@@ -58,12 +60,14 @@ interface ImportedService {
   readonly stays: boolean
 }
 
-/** One volume of one slot. */
+type Data = Pick<DataMount, 'name' | 'storage'>
+
+/** One volume or folder of one slot. */
 interface Use {
   readonly service: ImportedService
   readonly slot: number
   readonly host: string
-  readonly mount: DataMount
+  readonly mount: Data
   /** the host on which the cluster already has a volume of this name for the slot */
   readonly recorded: string | undefined
 }
@@ -71,6 +75,8 @@ interface Use {
 /** @throws {CliError} if a new service is known to start on the wrong data */
 export function planData(file: SwarmFile, target: DataTarget): DataPlan {
   const labels = { ...target.clusterLabels, ...file.swarm.Spec?.Labels }
+  const dataOf = (name: string, spec: ServiceSpec, slot: number): readonly Data[] =>
+    tyingData(name, spec, slot, { ...target, clusterLabels: labels })
   const writers = writersOf(file)
   const recorded = new Map(
     (target.records ?? []).flatMap(({ Name, Node, Slots }) => Slots.map((slot) => [`${slot} ${Name}`, Node] as const)),
@@ -84,16 +90,13 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
         places: placesOf(name, spec, file.places.get(name) ?? new Map(), writers),
         isNew: !target.services.has(name),
         // Tasks of jobs have no slots that a volume could be claimed for.
-        stays:
-          (isReplicated(spec) || !target.records) &&
-          localData(name, spec, 1).some((mount) => stays(mount, spec, labels)),
+        stays: (isReplicated(spec) || !target.records) && dataOf(name, spec, 1).length > 0,
       }),
     )
   const placed = imported.filter((service) => service.stays && service.places.size > 0)
   const uses = placed.flatMap((service) =>
     [...service.places].flatMap(([slot, host]) =>
-      localData(service.name, service.spec, slot)
-        .filter((mount) => stays(mount, service.spec, labels))
+      dataOf(service.name, service.spec, slot)
         .filter(({ name }) => writers.get(name)?.has(host) ?? file.places.has(service.name))
         .map(
           (mount): Use => ({
@@ -137,11 +140,21 @@ export function planData(file: SwarmFile, target: DataTarget): DataPlan {
 }
 
 /**
- * Whether a task stays on the node that has this mount's data. Unless labels say otherwise, a task stays for a volume but not for a bind
- * mount. The managers use the same rule.
+ * The volumes and folders that keep a task on their node. swarmd finds out by itself whether a folder without a label holds data. Docker
+ * cannot, and a constraint for each such folder would also pin the services on shared storage.
  */
-function stays({ isBind, labels }: DataMount, { Labels: own }: ServiceSpec, cluster: Labels): boolean {
-  return labelledToStay(isBind, labels, own, cluster) ?? !isBind
+function tyingData(
+  name: string,
+  spec: ServiceSpec,
+  slot: number,
+  { records, clusterLabels }: DataTarget,
+): readonly Data[] {
+  const certain = localData(name, spec, slot).filter(
+    ({ isBind, labels }) => labelledToStay(isBind, labels, spec.Labels, clusterLabels) ?? !isBind,
+  )
+  const folders = records ? dataFolders(slotSpec(name, spec, slot), clusterLabels) : []
+  const possible = folders.filter(({ ties }) => ties === 'with-contents')
+  return [...certain, ...possible.map(({ path }): Data => ({ name: path, storage: 'fixed' }))]
 }
 
 /** The hosts on which each volume was written, by its name. */
@@ -289,7 +302,7 @@ function unsureData(imported: readonly ImportedService[]): readonly string[] {
     ...named(
       loose.filter(({ stays }) => !stays).map(({ name }) => name),
       (names) =>
-        `${names} may start on another node than before, without the files there: jobs, bind mounts and services with ${VOLUMES_LABEL}=anywhere run on any node. Add a constraint in the file, or for bind mounts the label ${BINDS_LABEL}=stay`,
+        `${names} may start on another node than before, without the files there. Add a constraint in the file`,
     ),
     ...gaps,
   ]

@@ -1,7 +1,7 @@
 // The `places` of an import file say which node has the data of each slot. Volumes stay on their machines when a Swarm is imported, so the
 // new cluster has to start each slot on the node where the old cluster left its data.
 
-import { type DataMount, dataMounts } from '../../../../api/mounts/data-mounts.ts'
+import { type DataMount, dataMounts, type SlotSpec } from '../../../../api/mounts/data-mounts.ts'
 import type { Placement, ServiceSpec } from '../../../../api/spec.ts'
 import { parseConstraint } from '../../../../api/validation/constraint.ts'
 import { groupBy } from '../../../../lib/collections/group-by.ts'
@@ -17,10 +17,14 @@ const SYSTEM_PATH = /^\/(?:var\/run|run|dev|proc|sys)(?:\/|$)/
 
 /** The mounts with data that only one node has. Read-only bind mounts are settings of the node, not data of the service. */
 export function localData(serviceName: string, service: ServiceSpec, slot: number): readonly DataMount[] {
-  const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service
-  return dataMounts({ spec, serviceId: '', serviceName, serviceLabels, slot }).filter(
+  return dataMounts(slotSpec(serviceName, service, slot)).filter(
     ({ isBind, writes, name }) => !isBind || (writes && !SYSTEM_PATH.test(name)),
   )
+}
+
+export function slotSpec(serviceName: string, service: ServiceSpec, slot: number): SlotSpec {
+  const { TaskTemplate: spec = {}, Labels: serviceLabels = {} } = service
+  return { spec, serviceId: '', serviceName, serviceLabels, slot }
 }
 
 /** Whether the name of a volume contains the slot's number, so that slots cannot stand in for each other. */
