@@ -212,8 +212,12 @@ function parseCause(value: unknown): TaskCause {
 }
 
 function parseOtherServer(value: unknown): NonNullable<TaskCause['OtherServer']> {
-  const { Container, IsAwaited } = fields(value, 'cause')
-  return { Container: text(Container, 'container'), ...(IsAwaited === true && { IsAwaited }) }
+  const { Container, Volume, IsAwaited } = fields(value, 'cause')
+  return {
+    Container: text(Container, 'container'),
+    ...(Volume !== undefined && { Volume: text(Volume, 'volume') }),
+    ...(IsAwaited === true && { IsAwaited }),
+  }
 }
 
 function parseKill(value: unknown): NonNullable<TaskCause['OutOfMemory']> {

@@ -186,7 +186,7 @@ export class FolderLedger {
       const lendsEmpty = isFolder(name) && this.#given.data.endsWith('stop') && hasSibling(node, task)
       if (this.#chosen.get(key)?.(node, found)) this.#chosen.delete(key)
       else if (this.#isRuledOut(task, own)) continue
-      else if (this.#mayBorrow(name) && (siblings.some(({ last }) => has(found, last)) || lendsEmpty))
+      else if (this.#given.program === 'app' && (siblings.some(({ last }) => has(found, last)) || lendsEmpty))
         this.#borrowers.add(`${id} ${name}`)
       else this.#breach('own-data', `${what}, without its last one on ${own.node.name}`)
     }
@@ -221,10 +221,6 @@ export class FolderLedger {
       spec.Placement?.Constraints?.includes(`node.hostname!=${name}`) === true
     const { label, isOfCompose } = this.#given
     return isFolder(own.last.name) && label === 'none' && !isOfCompose && this.homesOf(own).some(isExcluded)
-  }
-
-  #mayBorrow(name: string): boolean {
-    return this.#given.program === 'app' || !isFolder(name)
   }
 
   #keys(isMeant: (one: Owned) => boolean): readonly string[] {
