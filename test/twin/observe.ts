@@ -298,7 +298,8 @@ async function removeWorld({ cluster, here, there }: Twin): Promise<void> {
   for (const host of [here, there]) {
     const filters = encodeURIComponent(JSON.stringify({ name: [PREFIX], 'is-task': ['false'] }))
     const plain = await cluster.api<readonly { Id: string }[]>(host, 'GET', `/containers/json?all=1&filters=${filters}`)
-    await Promise.all(plain.map(({ Id }) => cluster.api(host, 'DELETE', `/containers/${Id}?force=1`)))
+    // After parallel removals, Docker 20.10 may keep an empty network until it restarts.
+    for (const { Id } of plain) await cluster.api(host, 'DELETE', `/containers/${Id}?force=1`)
   }
   await cluster.tryDocker(here, ['network', 'rm', 'twin-local'])
   await cluster.reset(PREFIX)
