@@ -98,10 +98,12 @@ t.test('a long first read holds a release for a minute, and a stack is read agai
   t.equal(nodes.stores.length, 7)
 })
 
-t.test("a migration outdates the volume of another stack's database, if the two share a network", async (t) => {
-  for (const [network, reads] of [
-    ['back', 2],
-    ['front', 1],
+t.test("a migration outdates the volume of another stack's database, if it may be a client", async (t) => {
+  for (const [network, hasOwn, host, reads] of [
+    ['back', false, '', 2],
+    ['front', false, '', 1],
+    ['back', true, 'own', 1],
+    ['back', true, 'db', 2],
   ] as const) {
     const { shop, cluster, nodes, addVolume, request, ended } = await startBackups(t)
     for (const Name of ['back', 'front']) await shop.request((context) => createNetwork(context, { Name }))
@@ -116,11 +118,15 @@ t.test("a migration outdates the volume of another stack's database, if the two 
       nodeId === 'n3' && kind === 'store-volumes' ? sleep(cluster.clock, 5 * MINUTE_MS) : undefined
     const id = await request()
     await cluster.clock.advance(10_000)
+    const ContainerSpec = { Env: [`URL=postgres://${host}:5432`] }
     await shop.submit([
-      stepped('web', 'ok', { TaskTemplate: { Networks: [{ Target: network }] } }, [{ image: 'exit-500' }]),
+      ...(hasOwn ? [shopService('own', 'ok', { TaskTemplate: { ContainerSpec: { Command: ['postgres'] } } })] : []),
+      stepped('web', 'ok', { TaskTemplate: { ContainerSpec, Networks: [{ Target: network }] } }, [
+        { image: 'exit-500' },
+      ]),
     ])
     t.match(await ended(id), { hasFailed: false })
-    t.equal(nodes.stores.filter((one) => one.includes('pg')).length, reads, network)
+    t.equal(nodes.stores.filter((one) => one.includes('pg')).length, reads, `${network} ${host}`)
   }
 })
 

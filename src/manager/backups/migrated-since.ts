@@ -1,5 +1,6 @@
 // A recovery runs no migration again. So a state that says "migrated" must not be paired with data from before the migration.
 
+import { PRE_START_LABEL } from '../../api/hooks/pre-start.ts'
 import type { Release, Service, Volume } from '../../api/objects.ts'
 import { STACK_LABEL } from '../../api/stacks/stack-plan.ts'
 import type { StoreView } from '../store/types.ts'
@@ -22,14 +23,37 @@ export function migratedSince(view: StoreView, volume: Volume, index: number): s
   return undefined
 }
 
-/** The stacks whose migrations may change the volume: its own, and for a database server those that share a network with it. */
+/** The stacks whose migrations may change the volume: its own, and for a database server those of its clients. */
 export function migratingStacks(view: StoreView, volume: Volume): readonly string[] {
   const servers = volume.slots
     .flatMap(({ service }) => view.byName('service', service) ?? [])
     .filter(({ spec }) => serviceRole(view, spec))
-  const clients = servers.flatMap((server) => neighboursOf(view, server))
-  const stacks = [...recordedStacks(volume), ...clients.map(({ spec }) => spec.Labels?.[STACK_LABEL] ?? '')]
+  const stacks = [...recordedStacks(volume), ...servers.flatMap((server) => clientStacks(view, server))]
   return [...new Set(stacks)].filter(Boolean)
+}
+
+/**
+ * The stacks that share a network with the server. That network may be a proxy's, with all stacks on it. So a stack with a database of its own
+ * counts only if it names this one.
+ */
+function clientStacks(view: StoreView, server: Service): readonly string[] {
+  const stacks = new Set(neighboursOf(view, server).flatMap(({ spec }) => spec.Labels?.[STACK_LABEL] ?? []))
+  return [...stacks].filter((stack) => {
+    const services = view.servicesOfStack(stack)
+    const ownNames = services.filter((one) => one.id !== server.id && serviceRole(view, one.spec)).flatMap(hostNames)
+    const names = hostNames(server).filter((name) => !ownNames.includes(name))
+    return ownNames.length === 0 || services.some((client) => namesAny(client, names))
+  })
+}
+
+function hostNames({ spec: { Name = '', TaskTemplate } }: Service): readonly string[] {
+  return [Name, ...(TaskTemplate?.Networks ?? []).flatMap(({ Aliases = [] }) => Aliases)]
+}
+
+function namesAny({ spec: { Labels, TaskTemplate } }: Service, names: readonly string[]): boolean {
+  const { Command = [], Args = [], Env = [] } = TaskTemplate?.ContainerSpec ?? {}
+  const texts = [...Command, ...Args, ...Env, Labels?.[PRE_START_LABEL] ?? '']
+  return texts.some((text) => text.split(/[^\w-]/).some((word) => names.includes(word)))
 }
 
 export function stackMigratedSince(view: StoreView, stack: string, index: number): string | undefined {
