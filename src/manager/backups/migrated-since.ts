@@ -11,6 +11,9 @@ import { isMigration, isRunningMigration } from '../tasks/migrations.ts'
 import { serviceRole } from '../tasks/service-role.ts'
 import { recordedStacks } from '../volumes/records/volume-users.ts'
 
+/** Caches `clientStacks`, because a run asks for each volume many times. The store's list of services stays the same until one changes. */
+const CLIENTS = new WeakMap<readonly Service[], Map<string, readonly string[]>>()
+
 /**
  * The name of a service in the `migratingStacks` whose migration may have written after the store had this index, or is about to; undefined if
  * there is none. With the index Infinity, only migrations count that have not ended. Those that a backup holds back do not count.
@@ -28,8 +31,16 @@ export function migratingStacks(view: StoreView, volume: Volume): readonly strin
   const servers = volume.slots
     .flatMap(({ service }) => view.byName('service', service) ?? [])
     .filter(({ spec }) => serviceRole(view, spec))
-  const stacks = [...recordedStacks(volume), ...servers.flatMap((server) => clientStacks(view, server))]
+  const stacks = [...recordedStacks(volume), ...servers.flatMap((server) => cachedClientStacks(view, server))]
   return [...new Set(stacks)].filter(Boolean)
+}
+
+function cachedClientStacks(view: StoreView, server: Service): readonly string[] {
+  const services = view.list('service')
+  const known = CLIENTS.get(services) ?? new Map<string, readonly string[]>()
+  const stacks = known.get(server.id) ?? clientStacks(view, server)
+  CLIENTS.set(services, known.set(server.id, stacks))
+  return stacks
 }
 
 /**
