@@ -190,6 +190,17 @@ t.test('a running reader takes its own volume to the data that a writer begins e
   }
 })
 
+t.test('a running database is not stopped to follow a volume that it reads', async (t) => {
+  const shop = await start(t)
+  const plain = service('db', 'own certs:ro')
+  const db = { ...plain, Labels: { ...plain.Labels, 'io.swarmctl.database': '/own' } }
+  await shop.deploy([db])
+  await shop.deploy([db, service('certbot', 'certs', { on: '==n2' })])
+  await survey(shop)
+  await keep(shop.cluster)
+  t.equal(await places(shop, 'db', 'certbot'), 'n1 n2')
+})
+
 t.test('volumes that cannot come together stay, the task says why, and they move once one can', async (t) => {
   const shop = await start(t)
   const [a, b, both] = [

@@ -7,7 +7,7 @@ import type { Task, Volume } from '../../../api/objects.ts'
 import { nodeInfoOf } from '../../placement/cluster-map.ts'
 import { filtersOfSlot, passes } from '../../placement/filters.ts'
 import type { StoreView } from '../../store/types.ts'
-import { borrowedFolders, folderTies, hasFolder } from '../../tasks/folder-ties.ts'
+import { borrowedFolders, folderTies, hasFolder, isOfDatabase } from '../../tasks/folder-ties.ts'
 import { isLive, isStarting, mayRun } from '../../tasks/slots.ts'
 import { isContested } from '../records/lines.ts'
 import { hasLastingSlot, stays, usersOf } from '../records/volume-users.ts'
@@ -70,10 +70,12 @@ function shouldRead(view: StoreView, task: Task, volume: Volume, canGather: (tas
   const data = slotData(view, task, mount)
   const wanted = data.kind === 'found' ? data.volumes : data.kind === 'own' ? [data.volume] : []
   if (!wanted.includes(volume) || wanted.some(({ nodeId }) => nodeId === task.nodeId)) return false
-  const isTiedHere = dataMounts(task).some(
-    ({ name, writes }) => writes && view.volumeAt(task.nodeId, name)?.slots.length,
-  )
-  return passes(filtersOfSlot(view, task), nodeInfoOf(node, view)) && (!isTiedHere || canGather(task))
+  const own = dataMounts(task)
+    .flatMap(({ name, writes }) => (writes && view.volumeAt(task.nodeId, name)) || [])
+    .filter(({ slots }) => slots.length > 0)
+  // All clients of a database would be down for the move. Its next task brings the volumes together.
+  if (own.some((one) => isOfDatabase(view, task, one))) return false
+  return passes(filtersOfSlot(view, task), nodeInfoOf(node, view)) && (own.length === 0 || canGather(task))
 }
 
 /**
