@@ -122,6 +122,8 @@ t.test('a server that may replicate can be scaled', async (t) => {
     { volumes: [DATA, '/srv/init:/docker-entrypoint-initdb.d:ro'] },
     { command: ['sh', '-c', 'pg_basebackup -R; postgres'] },
     { hostname: 'db{{.Task.Slot}}' },
+    { image: 'bitnami/mongodb', volumes: ['data:/bitnami/mongodb'], environment: ['MONGODB_EXTRA_FLAGS=--replSet=a'] },
+    { deploy: { labels: { 'io.swarmctl.post-start': 'psql -c "CREATE SUBSCRIPTION"' } } },
   ])
     t.equal(await (await stock(t, db)).run('service scale -d shop_db=2'), '', JSON.stringify(db))
 })

@@ -98,6 +98,8 @@ const MAX_WRAPPERS = 32
 /** The options with which these servers replicate, or read a file that may say so. */
 const JOINING_OPTION =
   /repl|wsrep|cluster|standby|primary|server[_-]id|plugin[_-]load|init[_-]file|config|defaults[_-]|^-f/
+/** Bitnami's images pass such a variable on to the server. */
+const OPTIONS_VARIABLE = /^\w+_EXTRA_FLAGS=/
 
 interface Start {
   readonly database: Database
@@ -119,11 +121,12 @@ export function guessedServer(container: Container): GuessedServer | undefined {
 }
 
 /** Whether a known image starts its server without a script of the user's, and with no option that joins it to another one. */
-export function startsLoneServer({ Image = '', Command = [], Args = [] }: Container): boolean {
+export function startsLoneServer({ Image = '', Command = [], Args = [], Env = [] }: Container): boolean {
   const known = DATABASES.find(({ image }) => image.test(ownerAndName(Image)))
   const [first = '-'] = Args
   if (!known || Command.length > 0 || !(first.startsWith('-') || known.program.test(first))) return false
-  return !Args.some((word) => JOINING_OPTION.test(word))
+  const options = [...Args, ...Env.filter((entry) => OPTIONS_VARIABLE.test(entry))]
+  return !options.some((text) => JOINING_OPTION.test(text))
 }
 
 function startOf({ Image = '', Command = [], Args = [], Env = [] }: Container): Start | undefined {

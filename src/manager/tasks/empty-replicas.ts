@@ -2,6 +2,7 @@
 
 import { startsLoneServer } from '../../api/database/guess.ts'
 import { databaseLabel, databaseRole } from '../../api/database/role.ts'
+import { taskHookLabel } from '../../api/hooks/task-hooks.ts'
 import { dataMounts } from '../../api/mounts/data-mounts.ts'
 import type { Service } from '../../api/objects.ts'
 import { settingValue } from '../../api/settings/setting.ts'
@@ -31,9 +32,10 @@ export function hasEmptyReplicas(view: StoreView, spec: ServiceSpec): boolean {
 
 /**
  * Whether the spec shows all that the server reads at its start, and so proves that its replicas know nothing of each other. A mounted file
- * may set up replication, and a template gives each replica a part of its own.
+ * or a hook may set up replication, and a template gives each replica a part of its own.
  */
-export function cannotReplicate({ TaskTemplate }: ServiceSpec): boolean {
+export function cannotReplicate({ Labels, TaskTemplate }: ServiceSpec): boolean {
+  if (taskHookLabel(Labels)) return false
   const container = TaskTemplate?.ContainerSpec ?? {}
   const { Mounts = [], Configs = [], Secrets = [] } = container
   const data = databaseRole(container, undefined)?.place?.mount
