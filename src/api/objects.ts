@@ -196,6 +196,8 @@ export interface Node extends Base {
    * that node has not reported since the restore, and may have newer data than the store knows.
    */
   readonly surveyedIn?: string
+  /** Set from the join until the first survey has ended. The machine may have been in the cluster before, and bring volumes along. */
+  readonly awaitsSurvey?: true
   /**
    * Marks a node onto which the cluster will rebalance; only set if it does so for nodes that join or return. While the node takes no
    * tasks, the value is `absent`. After its return, the value is the time of the return (RFC 3339), until the rebalancing starts.

@@ -22,6 +22,7 @@ import { Store } from '../../src/manager/store/store.ts'
 import { StoreMachine } from '../../src/manager/store/store-machine.ts'
 import { StoreProposer } from '../../src/manager/store/store-proposer.ts'
 import { makeJoinToken, parseJoinToken, rootDigest, sameToken } from '../../src/manager/trust/join-token.ts'
+import { newVolume } from '../../src/manager/volumes/claims/binding.ts'
 import { noExternalCa } from '../support/no-external-ca.ts'
 import { aCluster, aNode } from '../support/objects.ts'
 
@@ -102,6 +103,20 @@ t.test('a token contains the SHA-256 of the root and a secret, in Swarm’s form
   )
   t.ok(sameToken(tokens.worker, tokens.worker))
   t.notOk(sameToken(tokens.worker, tokens.manager))
+})
+
+t.test('a node that joins is awaited for its survey only if the cluster has volumes', async (t) => {
+  const { authority, proposer, store, tokens, start } = aClusterOfOne()
+  await start
+  const join = () => authority.issue({ csr: aRequest().csr, token: tokens.worker }, stranger)
+  await join()
+  const object = newVolume('v', { spec: { Name: 'data', Labels: {} }, nodeId: 'gone', storage: 'plain' })
+  await proposer.propose([{ kind: 'create', object }])
+  await join()
+  t.same(
+    store.list('node').flatMap(({ number, awaitsSurvey }) => (awaitsSurvey ? number : [])),
+    [3],
+  )
 })
 
 t.test('an invalid token is refused and not repeated', async (t) => {

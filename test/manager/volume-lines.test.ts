@@ -1,8 +1,8 @@
 // A store that is older than the disks: what nodes say about their data decides where a task starts.
 
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
-import type { FoundCopies, FoundVolume } from '../../src/api/volumes/commands.ts'
+import type { FoundCopies, FoundVolume, Inventory } from '../../src/api/volumes/commands.ts'
 import { KEPT_LABEL } from '../../src/api/volumes/labels.ts'
 import {
   captured,
@@ -14,7 +14,6 @@ import {
   isReverted,
   type Lineage,
 } from '../../src/api/volumes/lineage.ts'
-import { formatTime } from '../../src/lib/time/clock.ts'
 import { clusterEvent } from '../../src/manager/control/events/events.ts'
 import { useVolume } from '../../src/manager/control/volumes/volume-choice.ts'
 import { isRedundant, type MaintenanceContext } from '../../src/manager/control/volumes/volume-maintenance.ts'
@@ -29,6 +28,7 @@ import { volumeReference } from '../../src/manager/volumes/records/volume-texts.
 import { volumeBlockers } from '../../src/manager/volumes/removal/retirement.ts'
 import { outsideUser, removalObstacle, unlistedObstacle } from '../../src/manager/volumes/removal/stack-data.ts'
 import { surveyNode } from '../../src/manager/volumes/survey/survey.ts'
+import { Surveyor } from '../../src/manager/volumes/survey/surveyor.ts'
 import type { SmallCluster } from './support/small-cluster.ts'
 import {
   COPIED,
@@ -281,7 +281,8 @@ t.test('data that comes back with a machine that has joined again is a divergenc
   t.match(volumeBlockers(c.store, 'n3', 0), [{ Passes: false, State: 'it has diverged from other data' }])
 })
 
-t.test('a new replica does not take the data that a machine brings back as a new node', async (t) => {
+/** The machine of n1 has joined again as n4, the only node that takes tasks, and `db.2` looks for a volume. `answer` ends its survey. */
+async function rejoined(test: Test) {
   const c = await start(spec([labelled({ writers: '1' })]))
   await report(c, 'n1', { lineage: OLD })
   const { description } = c.store.get('node', 'n1')!
@@ -289,14 +290,53 @@ t.test('a new replica does not take the data that a machine brings back as a new
   await c.takeDown('n1')
   await c.scale('db', 2)
   await c.clock.advance(90_000)
-  await c.addNode('n4', { description, readySince: formatTime(c.clock.wallMs()) })
-  await c.clock.advance(1_000)
-  await report(c, 'n4', { lineage: OLD })
-  await keep(c)
+  await c.addNode('n4', { description: { ...description, Hostname: 'n4' }, awaitsSurvey: true })
+  let answer = (_: Inventory | Promise<never>): void => {}
+  const listed = new Promise<Inventory>((resolve) => (answer = resolve))
+  const call = async (nodeId: string): Promise<Inventory> => (nodeId === 'n4' ? listed : inventory())
+  const stop = new AbortController()
+  test.teardown(() => stop.abort())
+  void new Surveyor({ ...c.context(random), commands: { call } as never }).run(stop)
+  await c.clock.advance(20_000)
   await c.setAvailability('n2', 'active')
-  await c.clock.advance(3_000)
+  await c.clock.advance(1_000)
   const nodesOf = (slot: number) => c.store.volumesOfSlot('db', slot).map(({ nodeId }) => nodeId)
+  return { c, answer, nodesOf }
+}
+
+t.test('a new replica does not take the data that a machine brings back as a new node', async (t) => {
+  const { c, answer, nodesOf } = await rejoined(t)
+  t.same(nodesOf(2), [])
+  t.match(
+    c.tasks('db').find(({ slot }) => slot === 2)?.status.error,
+    /^waiting for node n4, which has just joined .* may have brought data along/,
+  )
+  answer(inventory({ lineage: OLD }))
+  await c.clock.advance(1_000)
   t.same([1, 2].map(nodesOf), [['n4'], ['n2']])
+})
+
+t.test('the wait for a new node ends if its survey fails, or it cannot get the task', async (t) => {
+  for (const end of ['fails', 'down', 'removed', 'paused']) {
+    const { c, answer, nodesOf } = await rejoined(t)
+    t.same(nodesOf(2), [], end)
+    if (end === 'fails') answer(Promise.reject(new Error('no engine')))
+    if (end === 'down') await c.takeDown('n4')
+    if (end === 'paused') await c.setAvailability('n4', 'pause')
+    const expectedVersion = c.store.get('node', 'n4')!.meta.version
+    if (end === 'removed') await c.write([{ kind: 'remove', objectKind: 'node', id: 'n4', expectedVersion }])
+    await c.clock.advance(1_000)
+    t.equal(nodesOf(2).length, 1, end)
+  }
+})
+
+t.test('a new node holds up neither a restart nor the replicas of a new volume', async (t) => {
+  const c = await start(spec([DATA]))
+  await c.addNode('n4', { awaitsSurvey: true })
+  await c.kill(c.running('db')[0]!)
+  await c.create('web', spec([{ ...DATA, Source: 'pages' }], 3))
+  await c.clock.advance(10_000)
+  t.same([c.running('db').length, c.running('web').length], [1, 3])
 })
 
 t.test('a volume that has moved since the backup waits for the silent node, and leaves no empty twin', async (t) => {

@@ -121,7 +121,7 @@ export class CertificateAuthority {
       if (existing) return existing
       const number = nextNodeNumber(view, this.#numbersInFlight)
       if (number === undefined) throw clusterFull(view)
-      const node = newNode({
+      const joined = newNode({
         id,
         role,
         availability: request.availability ?? 'active',
@@ -129,6 +129,7 @@ export class CertificateAuthority {
         address: remoteHost,
         wallMs: clock.wallMs(),
       })
+      const node: Node = view.count('volume') > 0 ? { ...joined, awaitsSurvey: true } : joined
       this.#numbersInFlight.add(number)
       try {
         await proposer.propose([{ kind: 'create', object: node }])

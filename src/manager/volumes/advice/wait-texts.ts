@@ -104,6 +104,11 @@ export function unheardText(view: StoreView, nodeId: string, name: string): stri
     : `${text}: it has joined after the backup, so let its machine join again, and go on by hand once every machine is back`
 }
 
+export function unsurveyedText(view: StoreView, nodeId: string, name: string): string {
+  const pause = `swarmctl node update --availability pause ${nodeReference(view, nodeId)}`
+  return `waiting for node ${distinctNodeName(view, nodeId)}, which has just joined and may have brought ${name} along, to report its volumes; \`${pause}\` ends the wait`
+}
+
 export function ambiguityText(view: StoreView, volumes: readonly [Volume, ...Volume[]]): string {
   const unknown = volumes.find((volume) => volume.mayBeFilled && !isLost(view, volume))
   if (unknown)

@@ -18,9 +18,9 @@ import { type FolderClaim, folderTies, hasFolder, mayLeave } from '../../tasks/f
 import { mountSettings } from '../../tasks/mount-settings.ts'
 import { isOfGlobalService } from '../../tasks/service-settings.ts'
 import { sharedPlacesOf } from '../../tasks/shared-places.ts'
-import { isDown, isLive, mayRun } from '../../tasks/slots.ts'
+import { isDown, isLive, isReadyAndActive, mayRun } from '../../tasks/slots.ts'
 import { usesFolder } from '../../tasks/stored-folders.ts'
-import { ambiguityText, restoreWaitText, unheardText } from '../advice/wait-texts.ts'
+import { ambiguityText, restoreWaitText, unheardText, unsurveyedText } from '../advice/wait-texts.ts'
 import { claimedBy } from '../claims/binding.ts'
 import { lendersTo, type SlotData, slotData } from '../claims/slot-data.ts'
 import { nodesInDoubt, unheardNodes } from '../records/history.ts'
@@ -68,7 +68,7 @@ export function volumeFilter(view: StoreView, given: Task, others: readonly Filt
   // A task that already has a node is not tied to its data here, because the orchestrator or the rebalancer has chosen that node.
   for (const mount of task.nodeId ? [] : mounts) {
     const data = slotData(view, task, mount)
-    waitText ??= reasonToWait(view, task, mount, data)
+    waitText ??= reasonToWait(view, task, mount, data, others)
     if (data.kind === 'none') {
       preferredNodeId ??= data.preferredNodeId
       for (const nodeId of takenFrom(view, task, mount)) closed.add(nodeId)
@@ -179,15 +179,35 @@ function closedFor(view: StoreView, name: string): readonly string[] {
 }
 
 /**
- * Why a writer without a claim must wait: a node that has not reported since the restore may have its data, or several nodes have data of
- * that name. undefined if the task need not wait.
+ * Why a writer without a claim must wait: a node that has not reported since the restore may have its data, a new node may have another
+ * replica's, or several nodes have data of that name. undefined if the task need not wait.
  */
-function reasonToWait(view: StoreView, task: Task, { name, writes }: DataMount, data: SlotData): string | undefined {
+function reasonToWait(
+  view: StoreView,
+  task: Task,
+  { name, writes }: DataMount,
+  data: SlotData,
+  others: readonly Filter[],
+): string | undefined {
   if (!writes || data.kind === 'any' || data.kind === 'own') return undefined
   const isKnown = data.kind === 'found' && (data.volumes[0].slots.length > 0 || !hasLastingSlot(view, task))
   const [silent] = isKnown ? [] : unheardNodes(view)
   if (silent) return unheardText(view, silent.id, name)
-  return data.kind === 'ambiguous' ? ambiguityText(view, data.volumes) : undefined
+  if (data.kind === 'ambiguous') return ambiguityText(view, data.volumes)
+  const joined = data.kind === 'none' ? unsurveyedNode(view, name, others) : undefined
+  return joined && unsurveyedText(view, joined.id, name)
+}
+
+/**
+ * A machine that joins again brings its volumes along, and no record shows them before its first survey. A slot that looks for a new volume
+ * meanwhile could write to another replica's data there. It waits, because on one of the other nodes it might have to share a volume.
+ */
+function unsurveyedNode(view: StoreView, name: string, others: readonly Filter[]): Node | undefined {
+  const namesakes = view.volumesNamed(name)
+  const mayBring = (node: Node): boolean =>
+    node.awaitsSurvey === true && namesakes.some(({ meta }) => meta.createdAt < node.meta.createdAt)
+  if (namesakes.length === 0) return undefined
+  return view.list('node').find((node) => mayBring(node) && isReadyAndActive(node) && isOpen(node, others))
 }
 
 /**

@@ -173,6 +173,15 @@ export class Surveyor {
     await updateNode(view, proposer, nodeId, (node) =>
       isUnheard(view, nodeId) ? { ...node, surveyedIn: historyOf(view) } : undefined,
     )
+    await this.#endFirstSurvey(nodeId)
+  }
+
+  /** A node that has lost its session is awaited again when it returns. */
+  async #endFirstSurvey(nodeId: string): Promise<void> {
+    const { view, proposer } = this.#options
+    await updateNode(view, proposer, nodeId, ({ awaitsSurvey, ...node }) =>
+      awaitsSurvey && node.status.state === 'ready' ? node : undefined,
+    )
   }
 
   #again(nodeId: string): void {
@@ -201,6 +210,8 @@ export class Surveyor {
       await this.survey(nodeId, SIZE_AGE_MS, signal)
     } catch (error) {
       log.debug({ nodeId, err: errorMessage(error) }, 'could not list the volumes of a node, will try again')
+      // Otherwise a node that can never list its volumes would keep new replicas waiting. If this fails, the next attempt repeats it.
+      if (!signal.aborted) await this.#endFirstSurvey(nodeId).catch(() => {})
       await sleep(clock, RETRY_MS, signal)
       this.#due.add(nodeId)
     }
