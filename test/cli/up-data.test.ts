@@ -382,6 +382,32 @@ for (const [usedAt, taken] of [
     },
   )
 
+t.test('after docker compose down, the first up also keeps the ports of the services that it leaves out', async (t) => {
+  for (const [extra, taken] of [
+    ['env_file: [missing.env]', [80, 5432, 9000]],
+    ['depends_on: [missing]', [80, 5432, 9000]],
+    ['volumes_from: [missing]', [80, 5432]],
+  ] as const) {
+    const { up, cluster, store } = await project(t, {
+      'compose.yaml': `services:
+        web: {image: web, ports: ["80:80"]}
+        db: {image: db, ports: ["5432:5432"]}
+        admin: {image: admin, ports: ["9000:80"], profiles: [tools], ${extra}}`,
+    })
+    const spec = { Name: 'myshop_rows', Labels: { 'com.docker.compose.project': 'myshop' } }
+    const volume = newVolume('rows', { spec, nodeId: 'n1', storage: 'plain', presence: 'present' })
+    const node = aNode('n1', { description: { Hostname: 'n1' } })
+    cluster.apply([node, volume].map((object) => ({ kind: 'create', object })))
+    t.match(await up('web'), { exitCode: 0, stdout: /^(?!.*myshop_(db|admin))/s }, extra)
+    t.same(
+      store.byName('stack', 'myshop')?.movedIn?.Ports?.map(({ First }) => First),
+      taken,
+      extra,
+    )
+    t.match(await up('db'), { exitCode: 0, stdout: /myshop_db opens its port 5432\/tcp only on n1/ }, extra)
+  }
+})
+
 t.test('a folder that is renamed together with its service does not fill a second volume', async (t) => {
   const { root, write, upWith, cluster, store, used } = await deployed(t, db('./pg:/d'))
   write({ 'pg/': '', 'other/': '' })

@@ -1,8 +1,11 @@
 // Loads a project into a model that the deployment of a stack takes as it is.
 
+import type { ServiceSpec } from '../../../api/spec.ts'
 import { isInFolder } from '../../../lib/files/local-path.ts'
+import { publishedPorts } from '../../compose/convert-addresses.ts'
 import { loadCompose } from '../../compose/load.ts'
 import type { ComposeModel } from '../../compose/model.ts'
+import { scopedName } from '../../compose/names.ts'
 import { withSharing } from '../../compose/sharing.ts'
 import { ignoreCliError } from '../../line/cli-error.ts'
 import type { ComposeMount } from './compose-folders.ts'
@@ -57,6 +60,21 @@ export async function loadWithFolders(
 /** @throws {ComposeError | CliError} */
 export function loadProject(project: ProjectFiles, deployed: Deployed): LoadedProject {
   return withPaths(readFiles(project), deployed)
+}
+
+/**
+ * The names and ports of the project's services, also of those that a command does not select. If a service of an inactive profile cannot
+ * be loaded, the inactive profiles are left out: a service that is not deployed must not fail the command.
+ */
+export async function declaredPorts(project: ProjectFiles): Promise<readonly ServiceSpec[]> {
+  const read = async (profiles: readonly string[]): Promise<readonly ServiceSpec[]> => {
+    const { model } = readFiles({ ...project, settings: { ...project.settings, profiles, skipsEnvFiles: true } })
+    return [...model.services].map(([key, service]) => ({
+      Name: scopedName(project.name, key),
+      EndpointSpec: { Ports: publishedPorts(service) },
+    }))
+  }
+  return (await read(['*']).catch(ignoreCliError)) ?? (await read([]).catch(ignoreCliError)) ?? []
 }
 
 function readFiles({ name: stack, files, settings, isCompatible }: ProjectFiles): ReadFiles {

@@ -6,8 +6,9 @@ import type { ApiClient } from '../../docker/client.ts'
 import { featureLevel } from '../../docker/feature-level.ts'
 import { noteMovedIn } from '../../docker/moved-in.ts'
 import type { DesiredStack } from '../stack/desired-stack.ts'
+import { declaredPorts } from './load-project.ts'
 import type { PlannedProject } from './plan-project.ts'
-import { removedContainers, takenPorts, takenPortsText } from './taken-ports.ts'
+import { formerNodes, removedContainers, takenPorts, takenPortsText } from './taken-ports.ts'
 
 export interface PortPlan {
   readonly text: string
@@ -18,7 +19,9 @@ export interface PortPlan {
 export async function planPorts(client: ApiClient, planned: PlannedProject, desired: DesiredStack): Promise<PortPlan> {
   const { project, flags, nodes, movedIn, installation, volumes } = planned
   const wanted = desired.services.map(({ Spec }) => Spec)
-  const removed = planned.isAdmin && !planned.copy ? removedContainers(project.name, wanted, volumes, planned) : []
+  const former = planned.isAdmin && !planned.copy ? formerNodes(project.name, volumes, planned) : []
+  // A later `up` cannot tell Compose's nodes, so this one also notes the ports of the services that it leaves out.
+  const removed = former.length > 0 ? removedContainers([...wanted, ...(await declaredPorts(project))], former) : []
   const containers = [...installation.containers, ...removed]
   const Ports = takenPorts({ ...planned, installation: { ...installation, containers } })
   const isNew = !isDeepStrictEqual(Ports, movedIn.Ports ?? [])

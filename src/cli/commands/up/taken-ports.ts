@@ -72,26 +72,29 @@ export function takenPorts({ current, nodes, info, movedIn, installation }: Port
   return [...stored.filter((old) => !isReplaced(old)), ...ranges]
 }
 
-/**
- * The containers that `docker compose down` has removed, as far as their ports go. Compose's volumes still show the node, and the file the
- * ports. That holds only for a project's first `up`. A host-mode port is left out, because nothing would draw its task to that node.
- */
-export function removedContainers(
+/** The nodes on which `docker compose down` has removed the containers. Compose's volumes show them, but only to a project's first `up`. */
+export function formerNodes(
   stack: string,
-  wanted: readonly ServiceSpec[],
   volumes: readonly VolumeJson[],
   { current, movedIn, installation }: PortFacts,
-): PortFacts['installation']['containers'] {
+): readonly string[] {
   const own = volumes.filter(({ Labels }) => [Labels[COMPOSE_PROJECT_LABEL], Labels[STACK_LABEL]].includes(stack))
   const hasRun = current.length > 0 || Boolean(movedIn.Ports?.length) || own.some(({ UsedAt }) => UsedAt !== '')
   if (hasRun || installation.containers.some(({ node, service }) => node !== '' && service !== '')) return []
-  const nodes = new Set(own.flatMap(({ Labels, Node }) => (Labels[COMPOSE_PROJECT_LABEL] === stack ? Node : [])))
-  return wanted.flatMap(({ Name: service = '', EndpointSpec }) =>
+  return [...new Set(own.flatMap(({ Labels, Node }) => (Labels[COMPOSE_PROJECT_LABEL] === stack ? Node : [])))]
+}
+
+/** The containers that Compose had on these nodes, as far as their ports go. A host-mode port is left out, because nothing would draw its task there. */
+export function removedContainers(
+  declared: readonly ServiceSpec[],
+  nodes: readonly string[],
+): PortFacts['installation']['containers'] {
+  return declared.flatMap(({ Name: service = '', EndpointSpec }) =>
     (EndpointSpec?.Ports ?? [])
       .filter(({ PublishMode }) => PublishMode !== 'host')
       .flatMap(({ TargetPort, Protocol = 'tcp', PublishedPort = 0 }) => {
         const bindings = { [`${TargetPort}/${Protocol}`]: [{ HostPort: `${PublishedPort}` }] }
-        return [...nodes].map((node) => ({ service, node, bindings }))
+        return nodes.map((node) => ({ service, node, bindings }))
       }),
   )
 }
