@@ -70,6 +70,8 @@ export const LIMITS = {
   composePorts: 1_000,
   /** The removed services of one project whose label `io.swarmctl.publish-on` is remembered. */
   rememberedPublishOn: 100,
+  /** The secrets and configs that the routes of one project's removed services have passed over. */
+  rememberedPassedOver: 100,
   /** What the guard against Compose remembers of one project: its networks, and its mounts on all nodes. */
   guardedNetworks: 100,
   guardedMounts: 2_000,

@@ -23,6 +23,7 @@ import { ProxyController } from './proxy/proxy-controller.ts'
 import { VolumeOwners } from './rbac/volume-owners.ts'
 import { JoinWatch } from './rebalance/join-watch.ts'
 import { Rebalancer } from './rebalance/rebalancer.ts'
+import { PassedOverKeeper } from './releases/passed-over-keeper.ts'
 import { PublishOnKeeper } from './releases/publish-on-keeper.ts'
 import { ReleaseController } from './releases/release-controller.ts'
 import { Scheduler } from './scheduler/scheduler.ts'
@@ -80,6 +81,7 @@ export function createControlLoops(options: ControlLoopOptions): readonly KeyedL
     new ScheduleController(),
     new ReleaseController(),
     new PublishOnKeeper(),
+    new PassedOverKeeper(),
     ...(options.volumeKeeper ? [options.volumeKeeper] : []),
   ]
   return controllers.map((controller) => new KeyedLoop({ ...options, controller, budget }))

@@ -1,6 +1,7 @@
 // `up` and the secrets and configs of routes that somebody has created by hand.
 
 import t, { type Test } from 'tap'
+import { LEVELS } from '../../src/api/feature-levels.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { chooseVersion, usesIn } from '../../src/manager/http/route-objects.ts'
@@ -25,8 +26,8 @@ interface Shape {
   readonly others?: object
 }
 
-async function shop(t: Test) {
-  const project = await servedProject(t)
+async function shop(t: Test, featureLevel?: number) {
+  const project = await servedProject(t, featureLevel)
   const { store, compose, write } = project
   const declare = ({ labels = BASIC, kind = 'secret', object = { file: './staff' }, others }: Shape = {}): void =>
     compose({
@@ -181,6 +182,44 @@ t.test("the project's secret has not replaced a younger one", async (t) => {
   await run('secret create staff -', ANN)
   write('staff', `${SAMPLE}\n`)
   for (const _ of [1, 2]) t.same([(await up()).said.includes('by hand'), read()], [false, `${SAMPLE}\n`])
+})
+
+t.test("after down, a route still reads the project's secret, until the user switches", async (t) => {
+  const { run, up, read, declare } = await shop(t)
+  await up()
+  await run('secret create staff -', ANN)
+  for (const removal of ['down -f FILE', 'stack rm shop']) {
+    await run(removal)
+    const said = /the route gets the project's secret staff as before, not staff, .*external: true/
+    t.match([await up(), read()], [{ exitCode: 0, said }, SAMPLE], removal)
+  }
+  declare(SWITCHED)
+  await up()
+  await run('secret rm shop_staff')
+  declare()
+  t.match([await up(), read()], [GIVEN, ANN])
+  await run('down -f FILE')
+  t.match([await up(), read()], [GIVEN, ANN])
+})
+
+t.test('a secret that is created by hand after down replaces the sample of a trial', async (t) => {
+  const { run, up, read, store } = await shop(t)
+  await up()
+  await run('down -f FILE')
+  await run('secret create staff -', ANN)
+  t.match([await up(), read(), store.count('stack')], [GIVEN, ANN, 0])
+})
+
+t.test('a cluster of 0.9.0 does not store which secret a route has passed over', async (t) => {
+  for (const level of [undefined, LEVELS.movedIn - 1]) {
+    const { run, up, served, store } = await shop(t, level)
+    await up()
+    await run('secret create staff -', ANN)
+    await served.pass(1_000)
+    const { id } = store.byName('secret', 'staff')!
+    const { movedIn = {} } = store.byName('stack', 'shop') ?? {}
+    t.equal(JSON.stringify(movedIn).includes(id), level === undefined)
+  }
 })
 
 t.test('stack deploy takes the file, but warns before and after', async (t) => {

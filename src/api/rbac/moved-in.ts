@@ -10,6 +10,14 @@ export interface MovedIn {
   readonly Guards?: readonly ComposeGuard[]
   /** Only the leader writes this field, also for a project that Compose has never run. */
   readonly PublishOn?: readonly PublishOn[]
+  /** The same holds for this field, which only admins read. */
+  readonly PassedOver?: readonly PassedOver[]
+}
+
+/** A secret or config that a service's route names, and in whose place it reads the project's own, or did when the service was removed. */
+export interface PassedOver {
+  readonly Service: string
+  readonly ID: string
 }
 
 /** What the label `io.swarmctl.publish-on` says about a service's ports, or said when the service was removed. */
@@ -106,7 +114,7 @@ const guardDecoder: Decoder<ComposeGuard> = object<ComposeGuard>({
   Mounts: always(texts, []),
 })
 
-export const movedInDecoder: Decoder<MovedIn> = object<Omit<MovedIn, 'PublishOn'>>({
+export const movedInDecoder: Decoder<MovedIn> = object<Omit<MovedIn, 'PublishOn' | 'PassedOver'>>({
   Folders: field(folderDecoder),
   Ports: field(portsDecoder),
   Guards: field(guardDecoder),

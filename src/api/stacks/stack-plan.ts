@@ -200,3 +200,8 @@ export interface BaseObject {
 
 /** The exit code of a plan if there are changes, the same as of `terraform plan -detailed-exitcode`. */
 export const CHANGES_EXIT_CODE = 2
+
+/** Whether the secret or config with these labels was created by hand, and not by a deployment. */
+export function isHandMade(labels: Labels | undefined): boolean {
+  return labels?.[STACK_LABEL] === undefined || labels[BY_HAND_LABEL] !== undefined
+}

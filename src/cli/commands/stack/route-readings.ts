@@ -4,7 +4,7 @@ import { labelRoutes } from '../../../api/http/route-labels.ts'
 import { kindOf, meantNames, namesInLabels, type PayloadKind, usesOf } from '../../../api/http/route-uses.ts'
 import type { SecretJson, ServiceJson } from '../../../api/responses/docker-json.ts'
 import type { Labels, ServiceSpec } from '../../../api/spec.ts'
-import { BY_HAND_LABEL, STACK_LABEL, VERSION_OF_LABEL } from '../../../api/stacks/stack-plan.ts'
+import { isHandMade, STACK_LABEL, VERSION_OF_LABEL } from '../../../api/stacks/stack-plan.ts'
 import { parseTime } from '../../../lib/time/clock.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName, stackLabels } from '../../compose/names.ts'
@@ -29,6 +29,8 @@ export interface Reading {
 
 export interface HandMade {
   readonly name: string
+  /** undefined if the caller may not see it */
+  readonly id?: string | undefined
   /** Whether a deployed route of the same stack reads it. */
   readonly isRead: boolean
   /** A service outside the stack that uses it, if the deployment would be the first to give it to this stack's routes. */
@@ -59,7 +61,9 @@ export async function routeReadings(
   const meant = [...ofFiles, ...current].flatMap(({ Labels }) => namesInLabels(stack, Labels, kind))
   if (declared.length === 0 && meant.length === 0) return []
   const stored = await client.json<readonly SecretJson[]>('GET', `/${kind}s`)
-  const mayBeShared = [...declared, ...meant].some((name) => versionsOf(stored, name).some(isHandMade))
+  const mayBeShared = [...declared, ...meant].some((name) =>
+    versionsOf(stored, name).some(({ Spec }) => isHandMade(Spec.Labels)),
+  )
   const cluster = {
     kind,
     stored,
@@ -78,7 +82,7 @@ export async function routeReadings(
       if (found < 0) return { exposed: names, handMade: unseen.includes(name) ? { name, isRead: true } : undefined }
       const exposed = names.slice(0, found + 1)
       const versions = candidates(stored, Labels, name)
-      return isHandMade(versions[0]!)
+      return isHandMade(versions[0]!.Spec.Labels)
         ? { exposed, handMade: handMadeFor(cluster, versions[0]!, Labels[STACK_LABEL], replaced.has(Name)) }
         : { exposed, hiding: hidingIn(cluster, versions, stack) }
     }),
@@ -89,7 +93,12 @@ function handMadeFor(cluster: Cluster, object: SecretJson, stack: string | undef
   const { Name: name = '', Labels } = object.Spec
   const isRead = cluster.services.some(({ Spec }) => stackOf(Spec) === stack && routesWith(cluster, Spec, object))
   const isOfStack = name.startsWith(`${stack}_`) || Labels?.[STACK_LABEL] === stack
-  return { name, isRead, rival: isSelected && !isRead && !isOfStack ? outsideUser(cluster, object, stack) : undefined }
+  return {
+    name,
+    id: object.ID,
+    isRead,
+    rival: isSelected && !isRead && !isOfStack ? outsideUser(cluster, object, stack) : undefined,
+  }
 }
 
 /** The project's file has replaced nothing if the other object came later, or is there for somebody else. */
@@ -142,8 +151,4 @@ function stackOf({ Labels }: { readonly Labels?: Labels }): string | undefined {
 /** All versions of a secret or config have this name in common. */
 export function baseName({ Spec }: SecretJson): string {
   return Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name ?? ''
-}
-
-function isHandMade({ Spec }: SecretJson): boolean {
-  return stackOf(Spec) === undefined || Spec.Labels?.[BY_HAND_LABEL] !== undefined
 }

@@ -1,7 +1,9 @@
 // A checkout often has a sample in place of the real users or certificate. So `up` keeps a secret or config that a route reads and that
-// somebody has created by hand, even if the project declares a file for it.
+// somebody has created by hand, even if the project declares a file for it. But a route that has read the file beside that object
+// before `down` gets the file again.
 
 import type { PayloadKind } from '../../../api/http/route-uses.ts'
+import type { PassedOver } from '../../../api/rbac/moved-in.ts'
 import type { ComposeModel } from '../../compose/model.ts'
 import { scopedName } from '../../compose/names.ts'
 import { place } from '../../compose/node.ts'
@@ -14,6 +16,7 @@ import { serviceReferences } from './project-defaults.ts'
 export interface HandMadeSite extends RouteSite {
   /** false if the plan gives no service a route, as that of a one-off command */
   readonly deploysRoutes: boolean
+  readonly passedOver: readonly PassedOver[]
 }
 
 export interface KeepingModel {
@@ -47,7 +50,13 @@ async function keeping(
   const mounted = new Set(serviceReferences(model, kind).map(({ source }) => source))
   const objects = new Map(kind === 'secret' ? model.secrets : model.configs)
   const notes = [...warnings]
-  for (const { key, object, name, isRead, rival } of clashes) {
+  for (const { key, object, name, id, isRead, rival } of clashes) {
+    if (!isRead && object.name !== name && site.passedOver.some(({ ID }) => ID === id)) {
+      notes.push(
+        `${place(object.at)}: the route gets the project's ${kind} ${key} as before, not ${name}, which was created by hand. To switch to that one, ${toExternal(key, name)}`,
+      )
+      continue
+    }
     if (rival !== undefined && site.deploysRoutes)
       throw new CliError(
         `${place(object.at)}: the route could mean the project's ${kind} ${key}, or the ${kind} ${name}, which was created by hand and which service ${rival} uses. For the project's, ${toFile(stack, key)}. For the other, ${toExternal(key, name)}. Nothing was changed.`,

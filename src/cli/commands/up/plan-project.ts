@@ -191,6 +191,7 @@ export async function planProject(
     current,
     isAdmin: role === undefined,
     deploysRoutes,
+    passedOver: movedIn.PassedOver ?? [],
   })
   if (deploysRoutes) for (const text of notes) context.stderr.write(`${text}\n`)
   const exposed = exposedBy(stack, model)

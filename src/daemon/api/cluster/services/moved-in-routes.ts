@@ -19,7 +19,11 @@ export function movedInRoutes(server: ServerContext): readonly Route[] {
         purpose: 'Returns what the cluster remembers of a project from Docker Compose.',
         answer: 'MovedIn',
       },
-      async (call, { view }) => sendJson(call, 200, view.byName('stack', call.id)?.movedIn ?? {}),
+      async (call, { view }) => {
+        const movedIn = view.byName('stack', call.id)?.movedIn ?? {}
+        // These objects lie outside the stack.
+        sendJson(call, 200, call.rights.role === 'admin' ? movedIn : { ...movedIn, PassedOver: undefined })
+      },
     ),
     leaderRoute(
       'POST',
