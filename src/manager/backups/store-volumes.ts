@@ -4,7 +4,6 @@ import type { VolumeBackup } from '../../api/backups/records.ts'
 import { hasFeature } from '../../api/feature-levels.ts'
 import type { FailedVolume, VolumeToStore } from '../../api/messages/backup-commands.ts'
 import type { Volume } from '../../api/objects.ts'
-import { copySettings } from '../../api/volumes/labels.ts'
 import { formatTime } from '../../lib/time/clock.ts'
 import { BackupCommands } from '../links/backup-commands.ts'
 import { proposeCurrent } from '../store/propose-current.ts'
@@ -14,7 +13,7 @@ import { isDefaultFolder } from '../tasks/default-folders.ts'
 import { updated } from '../volumes/claims/binding.ts'
 import { nodeName } from '../volumes/records/volume-texts.ts'
 import type { VolumeGroup } from '../volumes/records/volume-users.ts'
-import { labelsInEffect } from '../volumes/records/volume-users.ts'
+import { commonPauseMs, readSettings } from '../volumes/restores/read-settings.ts'
 import { volumeToStore } from '../volumes/restores/volume-to-store.ts'
 import { accessOf, backupOf, originOf, repositoryOf, snapshotsOf } from './repository.ts'
 import type { StepContext } from './step-context.ts'
@@ -25,17 +24,16 @@ export async function storeVolumes(context: StepContext, group: VolumeGroup): Pr
   const { view, proposer, commands, repository, run, clock, log, signal } = context
   // A transaction that changes nothing proves that this manager still leads, and that the records are current.
   const index = await proposer.propose(group.map(unchanged))
-  // A folder has no labels, so its default must not override the limit that a volume has for the pause.
-  const chosen = group.filter((volume) => !isDefaultFolder(view, volume))
-  const settings = (chosen.length > 0 ? chosen : group).flatMap((volume) =>
-    labelsInEffect(view, volume).map(copySettings),
-  )
+  const settings = group.map((volume) => ({
+    ...readSettings(view, volume),
+    isByDefault: isDefaultFolder(view, volume),
+  }))
   const { pauseMs, snapshots } = await new BackupCommands(commands, group[0].nodeId, signal).storeVolumes({
     repository: accessOf(repository),
     origin: originOf(view, repository, run),
     nowMs: clock.wallMs(),
     volumes: group.map((volume) => toStore(context, volume)),
-    maxPauseMs: Math.max(...settings.map(({ maxPauseMs }) => maxPauseMs)),
+    maxPauseMs: commonPauseMs(settings),
     takesFailures: true,
     takesFiles: hasFeature(view.cluster(), 'folderBackups'),
   })
@@ -82,10 +80,9 @@ function failureText(view: StoreView, { nodeId }: Volume, { failure, markedId }:
 }
 
 function toStore({ view, repository }: StepContext, volume: Volume): VolumeToStore {
-  const hooks = labelsInEffect(view, volume).map((labels) => copySettings(labels).hook)
   const { identity, ...rest } = volumeToStore(view, volume, repository.access.id)
   const mark = isDefaultFolder(view, volume) && ({ isByDefault: true } as const)
-  return { ...rest, identity: { ...identity, ...mark }, hook: hooks.find(Boolean) ?? '' }
+  return { ...rest, identity: { ...identity, ...mark }, hook: readSettings(view, volume).hook }
 }
 
 /** A volume that was moved or replaced meanwhile gets no result, so the run takes it again. */

@@ -34,7 +34,7 @@ import { proposeCurrent } from '../../store/propose-current.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { isGlobal } from '../../tasks/service-settings.ts'
 import { isDown } from '../../tasks/slots.ts'
-import { newVolume, updated } from '../../volumes/claims/binding.ts'
+import { newAbsentVolume, updated } from '../../volumes/claims/binding.ts'
 import { isContested } from '../../volumes/records/lines.ts'
 import { nodeName, volumeReference } from '../../volumes/records/volume-texts.ts'
 import { isLost } from '../../volumes/records/volume-users.ts'
@@ -386,7 +386,7 @@ function obstacleOf(view: StoreView, volume: Volume, wanted: VolumeRestore): str
 }
 
 /**
- * The record of a volume that no node has. It is a plain volume or a folder: a snapshot brings no driver options.
+ * The record for a snapshot whose volume no node has.
  * @param beside the name that `--to` gives; empty for the volume's own name
  */
 function absentVolume(
@@ -404,12 +404,8 @@ function absentVolume(
   const isGuest = slot === 0 && (!user || isGlobal(user.spec))
   const preferredNodeId = original?.nodeId ?? view.nodesNamed(node).find((one) => !isDown(one))?.id
   const Labels = { ...(!beside && allowedLabels(snapshot.labels, rights)), ...(stack && { [STACK_LABEL]: stack }) }
-  return newVolume(id, {
+  return newAbsentVolume(id, {
     spec: { Name: beside || name, Labels },
-    nodeId: `lost-${id.slice(0, 8)}`,
-    awaits: 'copies',
-    storage: isFolder(beside || name) ? 'fixed' : 'plain',
-    presence: 'missing',
     ...(!beside && isOfStack && (slot > 0 ? { slots: [claim] } : isGuest && { guest: { service, stack } })),
     restore: { ...restore, preferredNodeId },
   })

@@ -3,8 +3,6 @@
 
 import { LEVELS, requireLevel } from '../../../api/feature-levels.ts'
 import { LIMITS } from '../../../api/limits.ts'
-import { isFolder } from '../../../api/mounts/stored-folders.ts'
-import type { Service } from '../../../api/objects.ts'
 import { ADMIN, type Rights, sees } from '../../../api/rbac/rights.ts'
 import type { DataFromJson, DataFromRequest, DataPair, StackCopy } from '../../../api/rbac/stack-copy.ts'
 import type { ServiceSpec } from '../../../api/spec.ts'
@@ -22,9 +20,9 @@ import { newService } from '../../specs/service-changes.ts'
 import { proposeCurrent } from '../../store/propose-current.ts'
 import { storingCopy } from '../../store/stack-record.ts'
 import type { Change, StoreView } from '../../store/types.ts'
-import { serviceKind } from '../../tasks/service-settings.ts'
 import { copyOf } from '../../tasks/stack-copies.ts'
-import { newVolume, updated } from '../../volumes/claims/binding.ts'
+import { newAbsentVolume, updated } from '../../volumes/claims/binding.ts'
+import { claimants } from '../../volumes/placement/fill-places.ts'
 import { nodeName } from '../../volumes/records/volume-texts.ts'
 import { recordedStacks } from '../../volumes/records/volume-users.ts'
 import { busyText } from '../backups/restore.ts'
@@ -159,27 +157,20 @@ function restoreOf(context: MaintenanceContext, stack: string, { places, record,
     return updated(current, { restore, problem: undefined })
   }
   const id = random.id()
-  const object = newVolume(id, {
+  const object = newAbsentVolume(id, {
     spec: { Name: name, Labels: { ...labels, [STACK_LABEL]: stack } },
-    nodeId: `lost-${id.slice(0, 8)}`,
-    awaits: 'copies',
-    storage: isFolder(name) ? 'fixed' : 'plain',
-    presence: 'missing',
     slots: claimsOf(places, { serviceId: id, stack, since: requestedAt }),
     restore,
   })
   return { kind: 'create', object }
 }
 
-/** The claims send the services to their data. Readers follow a writer, so they claim it only if there is none. */
+/** The claims send the services to their data. */
 function claimsOf(
   places: PlacedPair['places'],
   common: Pick<VolumeSlot, 'serviceId' | 'stack' | 'since'>,
 ): readonly VolumeSlot[] {
-  const isLasting = ({ spec }: Service): boolean => serviceKind(spec) === 'replicated'
-  const lasting = places.filter(({ service }) => isLasting(service))
-  const writers = lasting.filter(({ writes }) => writes)
-  const claims = (writers.length > 0 ? writers : lasting).map(({ service, slot }) => ({
+  const claims = claimants(places, ({ writes }) => writes).map(({ service, slot }) => ({
     ...common,
     service: service.spec.Name ?? '',
     slot,

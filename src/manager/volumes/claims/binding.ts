@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { asItsReplica } from '../../../api/hooks/step-job.ts'
 import type { DataMount } from '../../../api/mounts/data-mounts.ts'
+import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { Task, Volume } from '../../../api/objects.ts'
 import { STACK_LABEL } from '../../../api/stacks/stack-plan.ts'
 import type { RequiredVolume, VolumeRecord, VolumeSlot } from '../../../api/volumes/record.ts'
@@ -47,6 +48,20 @@ export function newVolume(
     ...empty,
     ...given,
   }
+}
+
+/** The record of a volume that no node has, and that a restore is to bring. It is a plain volume or a folder, without driver options. */
+export function newAbsentVolume(
+  id: string,
+  given: Pick<VolumeRecord, 'spec' | 'restore'> & Partial<Pick<VolumeRecord, 'slots' | 'guest'>>,
+): Volume {
+  const storage = isFolder(given.spec.Name) ? 'fixed' : 'plain'
+  return newVolume(id, { nodeId: lostNode(id), awaits: 'copies', storage, presence: 'missing', ...given })
+}
+
+/** A placeholder id for the unknown node of a volume. */
+export function lostNode(id: string): string {
+  return `lost-${id.slice(0, 8)}`
 }
 
 export function updated(volume: Volume, change: Partial<VolumeRecord>): Change {

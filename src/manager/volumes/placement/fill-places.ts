@@ -62,7 +62,9 @@ export function fillPlaces(
     const nodeId = known?.nodeId ?? chooseNode(view, groupOf(users, own), name, chosen, hints)
     chosen.set(name, nodeId)
     const place = { NodeID: nodeId, Node: nodeName(view, nodeId) }
-    fills.push({ Name: name, ...place, IsFilled: known !== undefined, Slots: claimants(own, name) })
+    const claiming = claimants(own, (user) => mountOf(user, name)!.writes)
+    const Slots = claiming.map(({ task }) => ({ Service: task.serviceName, Slot: 1 }))
+    fills.push({ Name: name, ...place, IsFilled: known !== undefined, Slots })
   }
   return fills
 }
@@ -161,11 +163,14 @@ function obstacle(view: StoreView, group: readonly User[], node: Node): string {
   return ''
 }
 
-/** The first replicas of the services that write to the volume. Readers follow a writer, so they claim it only if there is none. */
-function claimants(users: readonly User[], name: string): VolumeFillJson['Slots'] {
+/** The users that claim a new volume: the lasting replicas that write to it. Readers follow a writer, so they claim it only if there is none. */
+export function claimants<T extends Pick<User, 'service'>>(
+  users: readonly T[],
+  writes: (user: T) => boolean,
+): readonly T[] {
   const lasting = users.filter(({ service }) => serviceKind(service.spec) === 'replicated')
-  const writers = lasting.filter((user) => mountOf(user, name)?.writes)
-  return (writers.length > 0 ? writers : lasting).map(({ task }) => ({ Service: task.serviceName, Slot: 1 }))
+  const writers = lasting.filter(writes)
+  return writers.length > 0 ? writers : lasting
 }
 
 function refusal(name: string, why: string): CodedError {

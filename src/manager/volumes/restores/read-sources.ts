@@ -2,7 +2,6 @@
 
 import { isFolder } from '../../../api/mounts/stored-folders.ts'
 import type { TransferJson } from '../../../api/volumes/json.ts'
-import { copySettings } from '../../../api/volumes/labels.ts'
 import { downloadId, type RestoreSource } from '../../../api/volumes/restore.ts'
 import { CodedError } from '../../../lib/errors.ts'
 import { formatTime } from '../../../lib/time/clock.ts'
@@ -10,7 +9,7 @@ import type { StoreView } from '../../store/types.ts'
 import { approach, type Leg, type LegContext, sendFrozen } from '../moves/legs.ts'
 import { nodeObstacle, sourceObstacle } from '../moves/targets.ts'
 import { nodeName } from '../records/volume-texts.ts'
-import { labelsInEffect, lineageOf } from '../records/volume-users.ts'
+import { commonPauseMs, reachedField, readSettings } from './read-settings.ts'
 import { awaitedNodes, type Restoring } from './restores.ts'
 
 export interface ReadContext extends LegContext {
@@ -34,19 +33,14 @@ export async function readSources(
   }
   requireUnchanged()
   await approach(legs, context)
-  const settings = sources.map(({ nodeId, name }) => {
-    const record = view.volumeAt(nodeId, name)
-    return { nodeId, name, all: (record ? labelsInEffect(view, record) : [{}]).map(copySettings) }
-  })
-  for (const { nodeId, name, all } of settings) {
-    const command = all.find(({ hook }) => hook)?.hook
+  const settings = sources.map(({ nodeId, name }) => ({
+    ...{ nodeId, name, isByDefault: isFolder(name) },
+    ...readSettings(view, view.volumeAt(nodeId, name)),
+  }))
+  for (const { nodeId, name, hook: command } of settings)
     if (command) await commands.call(nodeId, { kind: 'hook', name, command }, signal)
-  }
-  // A folder has no labels, so its default must not override the limit of a volume.
-  const labelled = settings.filter(({ name }) => !isFolder(name))
-  const limits = (labelled.length > 0 ? labelled : settings).flatMap(({ all }) => all.map((one) => one.maxPauseMs))
   const takenAt = formatTime(clock.wallMs())
-  await sendFrozen(legs, { maxPauseMs: Math.max(...limits), keepsLineages: true }, context)
+  await sendFrozen(legs, { maxPauseMs: commonPauseMs(settings), keepsLineages: true }, context)
   // A source that has moved meanwhile has left outdated files behind, which do not fit the others.
   requireUnchanged()
   for (const { nodeIds, receive } of legs)
@@ -76,14 +70,12 @@ function legOf({ id: volumeId, spec, restore }: Restoring, generation: number, c
   const { nodeId, name, stamp, fileName } = restore.from!
   // With the id of the source's record, a copy of that volume to another node would take this pause for its own.
   const id = downloadId(volumeId, restore)
-  const record = context.view.volumeAt(nodeId, name)
-  const known = record && lineageOf(record)
-  const reached = known && { branch: known.branch, state: known.state, past: known.past }
+  const reached = reachedField(context.view.volumeAt(nodeId, name))
   const folder = isFolder(spec.Name) && { folder: { isFile: restore.isFile === true, parents: [] } }
   return {
     nodeIds: [nodeId, restore.toNodeId],
     receive: { volume: { id, name: spec.Name, stamp }, keep: generation, ...folder },
-    send: () => ({ volume: { id, name, stamp, ...(reached && { reached }) }, ...(fileName && { fileName }) }),
+    send: () => ({ volume: { id, name, stamp, ...reached }, ...(fileName && { fileName }) }),
     onProgress: (transfer) => context.onProgress(transfer, volumeId),
   }
 }

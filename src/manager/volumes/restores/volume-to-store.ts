@@ -7,14 +7,14 @@ import type { StoreView } from '../../store/types.ts'
 import { bySeniority } from '../claims/seniority.ts'
 import { nodeName } from '../records/volume-texts.ts'
 import { lineageOf } from '../records/volume-users.ts'
+import { reachedField } from './read-settings.ts'
 
 export function volumeToStore(view: StoreView, volume: Volume, repositoryId: string): Omit<VolumeToStore, 'hook'> {
   const { id, spec, stamp, nodeId, slots, guest, backup } = volume
   const lineage = lineageOf(volume)
   const claim = slots.toSorted(bySeniority)[0]
-  const reached = lineage && { branch: lineage.branch, state: lineage.state, past: lineage.past }
   return {
-    source: { id, name: spec.Name, stamp, ...(reached && { reached }) },
+    source: { id, name: spec.Name, stamp, ...reachedField(volume) },
     identity: {
       name: spec.Name,
       line: lineage?.line ?? id,

@@ -13,7 +13,7 @@ import type { ReconcileContext } from '../../loop/controller.ts'
 import type { Change, StoreView } from '../../store/types.ts'
 import { hasSuccessor } from '../../tasks/bind-data.ts'
 import { isLive, mayRun } from '../../tasks/slots.ts'
-import { newVolume, presentGuest, removed, updated } from '../claims/binding.ts'
+import { lostNode, newVolume, presentGuest, removed, updated } from '../claims/binding.ts'
 import { historyOf, isUnheard } from '../records/history.ts'
 import { needsItsSnapshot, recoveredOver } from '../records/leftovers.ts'
 import {
@@ -401,11 +401,6 @@ function recordOfOrphan(nodeId: string, copy: FoundCopy, { nowMs, random }: Reco
     lineage,
   })
   return { ...volume, copies: [asListed(volume, nodeId, { ...copy, takenAt: copy.takenAt || formatTime(nowMs) })] }
-}
-
-/** A placeholder id for the unknown node of a volume of which only copies were found. */
-function lostNode(id: string): string {
-  return `lost-${id.slice(0, 8)}`
 }
 
 function copiedVolumeName({ lineage, id }: FoundCopy): string {
