@@ -5,6 +5,7 @@ import t, { type Test } from 'tap'
 import { decodeLogin, encodeLogin } from '../../src/api/images/registry-login.ts'
 import type { ServiceSpec } from '../../src/api/spec.ts'
 import { newTask } from '../../src/manager/orchestrator/new-task.ts'
+import { storingMovedIn } from '../../src/manager/volumes/records/compose-folder-edits.ts'
 import type { Answer } from '../support/api-client.ts'
 import { type DeployerApi, deployerApi, type Extra, FILE, inStack, serviceOf } from '../support/deployer-api.ts'
 import { bind, CASES, EXCEPTIONS, mount, network, port, route, volume } from '../support/deployer-cases.ts'
@@ -495,4 +496,17 @@ t.test("a deployer may mount exactly the stack's folders from Compose", async (t
   for (const path of ['/root/.ssh', '/root/shop/link']) await harmless(t, api, () => allow(path))
   await accepted(t, allow('/root/shop/site'))
   await accepted(t, create(api, 'service', shop('site', bind('/root/shop/site'))))
+})
+
+t.test('only an admin learns which objects the routes of a stack have passed over', async (t) => {
+  const { cluster, admin, ci } = await deployerApi(t)
+  cluster.apply(storingMovedIn(cluster.store, 'shop', { PassedOver: [{ Service: 'shop_web', ID: 's1' }] }, 'r', 0))
+  const answers = await Promise.all([admin, ci].map((one) => one.ask('GET', '/swarmd/stacks/shop/moved-in')))
+  t.same(
+    answers.map(({ status, text }) => [status, text.includes('s1')]),
+    [
+      [200, true],
+      [200, false],
+    ],
+  )
 })
