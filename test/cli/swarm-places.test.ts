@@ -194,7 +194,8 @@ t.test('each service that may start without its data is named', async (t) => {
   t.match(warnings({ b: [spec()], a: [spec()] }), 'does not say which node has the data of a, b,')
   t.equal(warnings({ db: [spec(1, DATA, ['node.hostname==n1'])] }), '', 'its constraint says it')
   t.match(warnings({ db: [spec(2, PER_SLOT), { 1: 'n1', 3: 'n2' }] }), /no known data for slot 2.*db\.3 on n2/)
-  t.match(warnings({ db: [bind, { 1: 'n1' }] }), /^db may start on another node/)
+  t.equal(warnings({ db: [bind, { 1: 'n1' }] }), '', 'swarmd waits for the folder')
+  t.match(warnings({ db: [bind, { 1: 'n1' }] }, { records: undefined }), /^db may start on another node/)
   t.match(warnings({ job: [{ ...spec(), Mode: { ReplicatedJob: {} } }] }), /^job may start on another node/)
   const anywhere = { clusterLabels: { 'io.swarmctl.volumes': 'anywhere' } }
   t.match(warnings({ db: [spec(), { 1: 'n1' }] }, anywhere), /^db may start on another node/)
