@@ -439,6 +439,22 @@ t.test('services that are created together share a node, unless the directory is
   }
 })
 
+t.test("a reader's replicas stay together until the writer has a node, unless they find files", async (t) => {
+  const cases = [
+    ['local', EMPTY_FOLDER, 'n1 n1'],
+    ['local', 'a mirror', 'n1 n2'],
+    ['network', EMPTY_FOLDER, 'n1 n2'],
+  ] as const
+  for (const [state, digest, expected] of cases) {
+    const c = await start(spec([BIND], 0), [state, state, state])
+    await contain(c, digest, digest, digest)
+    await c.create('reader', spec([READ], 2))
+    t.equal(await places(c, 'reader'), expected, `${state}, ${digest}`)
+    await c.scale('db', 1)
+    if (state === 'local') t.equal(await places(c), 'n1')
+  }
+})
+
 t.test('a directory is in use however its mount names it', async (t) => {
   const DriverConfig = { Options: { type: 'none', o: 'bind', device: '/srv/db' } }
   const volume: MountSpec = { Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { DriverConfig } }

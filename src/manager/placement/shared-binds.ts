@@ -62,10 +62,15 @@ export function sharedBindPreferences(view: StoreView, task: Task): readonly ((i
   }
   const mayFollow = (node: Node, { service, other }: Share): boolean =>
     hasOnDisk(node, other) && nodeSuitsService(node, service.spec)
+  const suitsAll = ({ node }: NodeInfo): boolean => shares.every((share) => mayFollow(node, share))
+  const readsNothing = ({ node }: NodeInfo): boolean =>
+    shares.some(({ own }) => !own.holdsData && lacksContents(node, own.path))
   return [
     among(shares.flatMap((share) => nodesWithData(view, share))),
     among(shares.flatMap((share) => nodesOfTasks(view, share))),
-    ({ node }) => shares.every((share) => mayFollow(node, share)),
+    // A writer that is placed later can join only one node, and the replicas on the others would read an empty folder for good.
+    (info) => suitsAll(info) && readsNothing(info) && info.activeOf(task.serviceId) > 0,
+    suitsAll,
   ]
 }
 
