@@ -84,6 +84,8 @@ t.test('a folder that another project writes to gets no second volume until the 
     write({ '../blog/compose.yaml': uploads('blog') + more })
     return up('-f', '../blog/compose.yaml')
   }
+  write({ '../wiki/compose.yaml': uploads('shop') })
+  t.match(await up('-f', '../wiki/compose.yaml'), { exitCode: 1, stderr: named }, 'the same names of services')
   const refused = await blog()
   t.match(refused, { exitCode: 1, stderr: named })
   t.match(refused.stderr, 'set ../uploads to data in x-swarmctl.mounts')

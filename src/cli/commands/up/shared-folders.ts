@@ -21,12 +21,14 @@ import type { MountedPath, PathUse } from './project-paths.ts'
 
 /**
  * Checks each mount that is new in the cluster.
+ * @param directory the project's folder
  * @param services gives all services of the cluster
  * @returns the warnings
  * @throws {CliError} if two projects would write to separate copies of one folder
  */
 export async function checkSharedFolders(
   change: DataChange,
+  directory: string,
   services: () => Promise<readonly ServiceSpec[]>,
 ): Promise<readonly string[]> {
   const { stack, wanted, current, volumes } = change
@@ -41,8 +43,11 @@ export async function checkSharedFolders(
   const others = volumes.filter(({ Labels, State }) => (Labels[STACK_LABEL] ?? stack) !== stack && State !== 'kept')
   const filled = paths.filter(({ path, volume }) => volume?.folder === path)
   const foreign = filled.length > 0 ? (await services()).filter(({ Labels }) => Labels?.[STACK_LABEL] !== stack) : []
+  const isRenamed = stack !== normalized(basename(directory))
+  const splits = (path: MountedPath, volume: VolumeJson): boolean =>
+    splitsData(path, volume, foreign) && !(isRenamed && repeatsProject(change, path, volume, foreign))
   const shared = paths.flatMap((path) =>
-    others.flatMap((volume) => sharing(stack, path, volume, splitsData(change, path, volume, foreign)) ?? []),
+    others.flatMap((volume) => sharing(stack, path, volume, splits(path, volume)) ?? []),
   )
   refuseAll([...new Set(shared.flatMap(({ text, isRefused }) => (isRefused ? text : [])))])
   const texts = [
@@ -54,20 +59,28 @@ export async function checkSharedFolders(
 
 /**
  * Whether the path would get a volume of its own, unasked, while another project writes to `theirs`. A path inside the project does not
- * count, because a build server checks out every project at one path. Nor does a second deployment of the same project, as with `-p`.
+ * count, because a build server checks out every project at one path.
  */
 function splitsData(
-  { stack, wanted }: DataChange,
   { name, volume, isChosen }: MountedPath,
   theirs: VolumeJson,
   foreign: readonly ServiceSpec[],
 ): boolean {
   const isWritten = foreign.some((spec) => writtenVolumes(spec).includes(theirs.Name))
-  if (!volume || volume.isNamed || isChosen || !isWritten || !/^(\.\.|~)(\/|$)/.test(name)) return false
+  return volume !== undefined && !volume.isNamed && !isChosen && isWritten && /^(\.\.|~)(\/|$)/.test(name)
+}
+
+/** Whether the stack of `theirs` has the same services and path, as after `-p`. Two projects in folders of their own may have those too. */
+function repeatsProject(
+  { stack, wanted }: DataChange,
+  { volume }: MountedPath,
+  theirs: VolumeJson,
+  foreign: readonly ServiceSpec[],
+): boolean {
   const other = theirs.Labels[STACK_LABEL] ?? ''
   const hasTwin = ({ Name = '' }: ServiceSpec): boolean =>
     foreign.some((spec) => spec.Name === scopedName(other, Name.slice(stack.length + 1)))
-  return theirs.Name !== scopedName(other, volume.name) || !wanted.every(hasTwin)
+  return theirs.Name === scopedName(other, volume?.name ?? '') && wanted.every(hasTwin)
 }
 
 function sharing(

@@ -130,7 +130,10 @@ async function deploy(
     planned.movedIn,
     (paths) => contentsOf(site, paths),
   )
-  const shared = planned.isAdmin && !copy ? await checkSharedFolders(change, () => allSpecs(client)) : []
+  const shared =
+    planned.isAdmin && !copy
+      ? await checkSharedFolders(change, planned.project.settings.directory, () => allSpecs(client))
+      : []
   await requireSubpathEngines(client, change)
   requireNodesForPacks(nodes, complete)
   const [data, guard] = await Promise.all([planData(site), planGuard(context, planned)])
