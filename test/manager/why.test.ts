@@ -107,6 +107,17 @@ t.test('a restarted task that has just ended is not explained by the end of the 
   await cluster.stop()
 })
 
+t.test('the history calls a drained node by its host name', async (t) => {
+  const cluster = await SmallCluster.start({ nodes: 1 })
+  await cluster.changeNode('n1', ({ description }) => ({ description: { ...description, Hostname: 'attic' } }))
+  await cluster.create('web', replicatedSpec(1))
+  await cluster.untilRunning('web', 1)
+  await cluster.setAvailability('n1', 'drain')
+  await cluster.until(() => cluster.tasks('web').length === 2, 'a successor')
+  t.match(told(ask(cluster, 'web')), /created because node attic is drained/)
+  await cluster.stop()
+})
+
 t.test('a restart shows its cause and its delay; an exhausted policy is reported', async (t) => {
   const cluster = await SmallCluster.start({ nodes: 1 })
   const RestartPolicy = { Delay: nanos(20_000), MaxAttempts: 1 }

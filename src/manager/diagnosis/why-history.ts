@@ -138,7 +138,7 @@ export function restartCause(view: StoreView, { origin }: Task): string {
   const stored = origin?.detail ?? 'the previous task ended'
   const predecessor = view.get('task', origin?.predecessorId ?? '')
   const whole = predecessor ? endText(predecessor) : ''
-  return whole.startsWith(stored.replace(/…$/, '')) ? whole : stored
+  return whole.startsWith(stored.replace(/…$/, '')) ? whole : withNodeName(view, stored, predecessor?.nodeId ?? '')
 }
 
 export function endText({ id, status }: Task): string {
@@ -206,7 +206,12 @@ export function whyStopped(view: StoreView, task: Task): string {
 }
 
 export function whyLeaving(view: StoreView, { leaving, nodeId }: Task): string {
-  return leaving?.detail.replace(nodeId, () => nodeName(view, nodeId)) ?? ''
+  return withNodeName(view, leaving?.detail ?? '', nodeId)
+}
+
+/** Stored texts have the node's id, because its host name can change. */
+function withNodeName(view: StoreView, text: string, nodeId: string): string {
+  return nodeId === '' ? text : text.replace(nodeId, () => nodeName(view, nodeId))
 }
 
 function whyRemoved(view: StoreView, service: Service, task: Task): string {
