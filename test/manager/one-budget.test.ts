@@ -106,6 +106,22 @@ t.test('a task that fits nowhere stops, and one whose successor never starts sto
   }
 })
 
+t.test('a drain promises no time to a task whose successor finds no node', async (t) => {
+  const c = await labelled({})
+  await label(c, 'n2', {})
+  const states = new Set<string>()
+  c.store.subscribe(() => {
+    for (const { State } of drainOf(c.store, c.store.get('node', 'n1')!, c.clock.wallMs()).Holds) states.add(State)
+  })
+  await c.setAvailability('n1', 'drain')
+  await c.clock.advance(20_000)
+  t.equal(nodesOf(c), '')
+  const timed = [...states].filter((state) => state.includes('300 s'))
+  t.ok(timed.length > 0)
+  for (const state of timed) t.match(state, 'or sooner if no other node can take it')
+  await c.stop()
+})
+
 t.test('a waiting move names its reason and the command that ends the wait', async (t) => {
   const c = await labelled({})
   c.failOn('n2')

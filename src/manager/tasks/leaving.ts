@@ -45,7 +45,8 @@ export function leavingText(service: Service, task: Task): LeavingText | undefin
   const state = `runs on until ${UNTIL[waitsFor]}`
   if (kind === 'rebalance')
     return { state, advice: `\`swarmctl service rebalance --stop ${Name}\` leaves it where it is` }
-  const limit = `It stops after ${Math.round(moveDeadlineMs(service, task) / 1000)} s without progress`
+  const sooner = waitsFor === 'turn' ? '' : ', or sooner if no other node can take it'
+  const limit = `It stops after ${Math.round(moveDeadlineMs(service, task) / 1000)} s without progress${sooner}`
   if (waitsFor === 'successor' || isRollingBack(service)) {
     const command = `swarmctl service update --label-add ${SERVICE.progressDeadline.label}=1s ${Name}`
     return { state, advice: `${limit}. \`${command}\` stops all waiting replicas now; remove that label afterwards` }
