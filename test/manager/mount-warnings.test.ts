@@ -3,6 +3,7 @@
 import t from 'tap'
 import type { BindSourceState, Driver, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { STACK_LABEL } from '../../src/api/stacks/stack-plan.ts'
+import { writerWarnings } from '../../src/manager/control/services/writer-warnings.ts'
 import { mountWarnings, type NodeFindings, nodeQuestions } from '../../src/manager/control/stacks/mount-warnings.ts'
 import { SmallCluster } from './support/small-cluster.ts'
 import { DATA, spec } from './support/volume-cluster.ts'
@@ -40,6 +41,12 @@ t.test('a bind source that nodes lack', async (t) => {
   t.equal(warnings(spec([BIND]), ['local', 'unknown']), '')
   t.equal(warnings(spec([{ ...BIND, Source: '/etc/localtime' }]), some), '')
   t.equal(warnings(spec([{ ...BIND, Source: '/var/run/docker.sock' }]), none), '')
+})
+
+t.test('the advice for a second replica of a database says that the first would start empty too', async (t) => {
+  const server = (replicas: number): ServiceSpec =>
+    spec([DATA], replicas, { 'io.swarmctl.database': DATA.Target ?? '' })
+  t.match(writerWarnings(c.store, server(2), server(1)), [/Task\.Slot.* empty volume, also the first/])
 })
 
 t.test('replicas with separate volumes of one name', async (t) => {

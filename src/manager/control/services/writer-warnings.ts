@@ -65,7 +65,7 @@ function sharingWarning(view: StoreView, spec: ServiceSpec, before: ServiceSpec 
   if (!shared) return []
   return [
     isSoleServer(view, spec)
-      ? `replicas of ${spec.Name} that meet on a node have one volume ${shared.source}, and only one database server runs on a directory. {{.Task.Slot}} in the volume's name gives each replica its own`
+      ? `replicas of ${spec.Name} that meet on a node have one volume ${shared.source}, and only one database server runs on a directory, so the others wait. {{.Task.Slot}} in the volume's name gives each replica a new, empty volume, also the first`
       : `replicas of ${spec.Name} that meet on a node write to one volume ${shared.source}, also while the node of one is away, which damages most databases. The volume's label ${WRITERS_LABEL}=1 keeps them apart; ${WRITERS_LABEL}=any ends this warning`,
   ]
 }
