@@ -601,6 +601,15 @@ t.test('a volume comes back alone if the user says so, and never with more than 
   t.match(Notes, [/^WARNING: n1\/shop_data was backed up at the same moment, but is not restored/])
 })
 
+t.test("the restore of a removed node's volume does not name unrelated volumes", async (t) => {
+  const { r, c } = await start(t)
+  await c.create('blog_db', service([mount('blog_data', {}, 'blog')], 'node.id==n2', 1, { [STACK_LABEL]: 'blog' }))
+  await r.backUp('c')
+  await c.takeDown('n1')
+  await c.write([{ kind: 'remove', objectKind: 'node', id: 'n1' }])
+  t.notMatch((await r.begin({ Name: 'shop_data', DryRun: true })).Notes.join('\n'), 'blog_data')
+})
+
 t.test("a restore names the task's volume that has no snapshot of that moment", async (t) => {
   const { r } = await start(t, service([DATA, mount('shop_wal')], 'node.id==n1'))
   for (const lack of [{ mark: 'inconsistent' }, false] as const) {

@@ -118,10 +118,10 @@ export function chooseSnapshots(
     throw new CodedError('CONFLICT', homelessText(chosen[0]!, wanted))
   const added = matches.filter((match) => !chosen.includes(match))
   const isWhole = isStack || wanted.idPrefix === ''
-  const isWanted = (match: Match): boolean =>
-    (isStack ? ofStack : ofVolume)(match) &&
-    (!match.volume || isKnown(match.volume)) &&
-    !sparedFolders.some(({ volume }) => volume === match.volume)
+  const isWanted = (volume: Volume): boolean =>
+    (isStack ? stacksOf(view, volume).includes(name) : isNamed(view, volume, name)) &&
+    isKnown(volume) &&
+    !sparedFolders.some((match) => match.volume === volume)
   const left = isWhole ? unmatched(view, matches, (own[at + 1] ?? []).filter(isNeeded), isWanted) : []
   const lagging = withoutMoment(view, matches, ofMoment)
     .filter(isKnown)
@@ -314,12 +314,11 @@ function unmatched(
   view: StoreView,
   matches: readonly Match[],
   before: readonly Match[],
-  isWanted: (match: Match) => boolean,
+  isWanted: (volume: Volume) => boolean,
 ): readonly string[] {
-  const { snapshot } = matches[0]!
   const present = view
     .list('volume')
-    .filter((volume) => !isKept(volume) && volume.storage !== 'shared' && isWanted({ snapshot, volume }))
+    .filter((volume) => !isKept(volume) && volume.storage !== 'shared' && isWanted(volume))
     .filter((volume) => !hasNoData(view, volume) && !standsForFolder(view, volume))
     .filter((volume) => !matches.some((match) => match.volume === volume))
   const removed = before
