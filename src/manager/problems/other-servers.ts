@@ -69,7 +69,8 @@ function endOfWait(task: Task, owner: Task | undefined, container: string, host:
     }
   return owner.serviceId === task.serviceId
     ? {
-        Advice: "Give each replica its own data, with {{.Task.Slot}} in the mount's source, or run only one.",
+        Advice:
+          "Run only one replica, or put {{.Task.Slot}} into the mount's source. Each replica then gets a new, empty one, also the first.",
         Command: command('service', 'scale', `${owner.serviceName}=1`),
       }
     : {
