@@ -10,7 +10,7 @@ import { nodeName, volumeReference } from '../../volumes/records/volume-texts.ts
 import { groupOf, isKept, settingsOf, usersOf, type VolumeGroup } from '../../volumes/records/volume-users.ts'
 import { isRedundant, type MaintenanceContext, surveyAll } from './volume-maintenance.ts'
 
-/** Copy speed while containers are paused (docs/reference/performance.md). */
+/** Copy speed while containers are paused, as bench/volumes.ts measures it. */
 const PAUSE_BYTES_PER_MS = 1_000_000
 
 export async function checkVolumes(context: MaintenanceContext): Promise<VolumeCheckJson> {
