@@ -11,8 +11,12 @@ export async function lockingPid(directory: string): Promise<string | undefined>
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
   try {
     const file = await open(`${directory}/${LOCK_FILE}`, flags)
-    const { buffer } = await file.read({ buffer: Buffer.alloc(PID_BYTES) }).finally(() => file.close())
-    return pidInLockFile(buffer.toString())
+    try {
+      const { buffer } = await file.read({ buffer: Buffer.alloc(PID_BYTES) })
+      return pidInLockFile(buffer.toString())
+    } finally {
+      await file.close()
+    }
   } catch {
     return undefined
   }
