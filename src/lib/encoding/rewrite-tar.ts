@@ -1,7 +1,6 @@
 // Passes a tar stream on, with some of its entries replaced. It judges nothing: from the first block that is no header of a known kind, all
 // bytes pass as they are, so the tar that unpacks the stream decides what is damaged.
 
-import { Readable } from 'node:stream'
 import { BufferCollector } from '../process/buffer-collector.ts'
 import {
   BLOCK_BYTES,
@@ -21,7 +20,7 @@ export interface RawEntry {
   readonly records: PaxRecords
 }
 
-/** Returns the bytes of another entry, and reads the body with its padding for them; or undefined to keep the entry. */
+/** Returns the bytes of another entry, whose iteration reads the body with its padding; or undefined to keep the entry. */
 export type Rewrite = (entry: RawEntry, input: TarInput) => AsyncIterable<Buffer> | undefined
 
 const MAX_PAX_BYTES = 64 * 1024 * 1024
@@ -38,7 +37,7 @@ export async function* rewriteTar(archive: AsyncIterable<Buffer>, rewrite: Rewri
     for await (const piece of pieces(input, rewrite)) {
       held.push(piece)
       heldBytes += piece.length
-      if (heldBytes < CHUNK_BYTES && !input.isEmpty) continue
+      if (heldBytes < CHUNK_BYTES && input.buffered.length > 0) continue
       yield held.length === 1 ? piece : Buffer.concat(held)
       garbage.count(heldBytes)
       ;[held, heldBytes] = [[], 0]
@@ -50,48 +49,49 @@ export async function* rewriteTar(archive: AsyncIterable<Buffer>, rewrite: Rewri
 }
 
 /** @param head the first bytes of an archive @returns undefined if they do not hold the entry's headers */
-export async function firstEntry(head: Buffer): Promise<RawEntry | undefined> {
-  let first: RawEntry | undefined
-  const input = new TarInput(Readable.from([head])[Symbol.asyncIterator]())
-  await pieces(input, (entry): undefined => {
-    first = entry
-  })
-    .next()
-    .catch(() => undefined)
-  return first
+export function firstEntry(head: Buffer): RawEntry | undefined {
+  return headersAt(head, 0).entry
 }
 
 async function* pieces(input: TarInput, rewrite: Rewrite): AsyncGenerator<Buffer> {
+  // The entries that stay are passed on together, because a wait for each one would cost more than all other work.
+  let keptBytes = 0
   for (;;) {
-    let own = await nextHeader(input)
-    let pax: Buffer = Buffer.alloc(0)
-    let records: PaxRecords | undefined = new Map()
-    if (own?.type === 'pax' && own.size <= MAX_PAX_BYTES) {
-      const { size } = own
-      pax = await input.take(BLOCK_BYTES + size + paddingAfter(size).length)
-      records = unlessDamaged(() => decodeRecords(pax.subarray(BLOCK_BYTES, BLOCK_BYTES + size)))
-      own = await nextHeader(input)
-    }
-    const header = own && records && unlessDamaged(() => ({ ...own, ...fieldsOf(records) }))
-    if (!header || !records || (header.type !== 'file' && header.size > 0)) {
-      yield pax
-      return yield* input.rest()
-    }
-    const block = await input.take(BLOCK_BYTES)
-    const other = rewrite({ header, block, records }, input)
-    if (other) {
-      yield* other
+    const { entry, sizeBytes } = headersAt(input.buffered, keptBytes)
+    const other = entry && rewrite(entry, input)
+    if (entry && !other) {
+      keptBytes += sizeBytes + entry.header.size + paddingAfter(entry.header.size).length
       continue
     }
-    yield Buffer.concat([pax, block])
-    const end = input.offset + header.size + paddingAfter(header.size).length
-    while (input.offset < end) yield await input.some(end - input.offset)
+    const isWhole = keptBytes + sizeBytes <= input.buffered.length
+    yield* input.upTo(input.offset + keptBytes)
+    keptBytes = 0
+    if (other) {
+      await input.take(sizeBytes)
+      yield* other
+    } else if (isWhole) return yield* input.rest()
+    else if ((await input.peek(sizeBytes)).length < sizeBytes)
+      return yield* sizeBytes === BLOCK_BYTES ? input.rest() : input.upTo(input.offset + sizeBytes)
   }
 }
 
-async function nextHeader(input: TarInput): Promise<TarHeader | undefined> {
-  const block = await input.peek(BLOCK_BYTES)
-  return block.length < BLOCK_BYTES ? undefined : unlessDamaged(() => decodeHeader(block))
+/** There is no entry if its headers need more bytes than there are, or are damaged or of an unknown kind. */
+function headersAt(bytes: Buffer, start: number): { readonly entry?: RawEntry; readonly sizeBytes: number } {
+  const first = headerAt(bytes, start)
+  const isPax = first?.type === 'pax' && first.size <= MAX_PAX_BYTES
+  const paxBytes = isPax ? BLOCK_BYTES + first.size + paddingAfter(first.size).length : 0
+  const sizeBytes = paxBytes + BLOCK_BYTES
+  const own = isPax ? headerAt(bytes, start + paxBytes) : first
+  const body = bytes.subarray(start + BLOCK_BYTES, start + BLOCK_BYTES + (isPax ? first.size : 0))
+  const records = own && unlessDamaged(() => decodeRecords(body))
+  const header = own && records && unlessDamaged(() => ({ ...own, ...fieldsOf(records) }))
+  if (!header || !records || (header.type !== 'file' && header.size > 0)) return { sizeBytes }
+  return { entry: { header, block: bytes.subarray(start + paxBytes, start + sizeBytes), records }, sizeBytes }
+}
+
+function headerAt(bytes: Buffer, start: number): TarHeader | undefined {
+  if (start + BLOCK_BYTES > bytes.length) return undefined
+  return unlessDamaged(() => decodeHeader(bytes.subarray(start, start + BLOCK_BYTES)))
 }
 
 function unlessDamaged<T>(decode: () => T): T | undefined {

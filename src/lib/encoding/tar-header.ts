@@ -121,10 +121,10 @@ export function paddingAfter(sizeBytes: number): Buffer {
 
 /** @returns undefined for a block of zeros, which ends an archive @throws {Error} if the block is damaged */
 export function decodeHeader(block: Buffer): TarHeader | undefined {
-  if (block.equals(END_OF_ARCHIVE.subarray(BLOCK_BYTES))) return undefined
+  if (block[CHECKSUM[0]] === 0 && block.equals(END_OF_ARCHIVE.subarray(BLOCK_BYTES))) return undefined
   if (readNumber(block, CHECKSUM) !== checksumOf(block)) throw damaged()
-  const isUstar = block.toString('latin1', MAGIC[0], MAGIC[0] + MAGIC[1]) === USTAR
-  const prefix = isUstar ? readText(block, PREFIX) : ''
+  const hasPrefix = block[PREFIX[0]] !== 0 && block.toString('latin1', MAGIC[0], MAGIC[0] + MAGIC[1]) === USTAR
+  const prefix = hasPrefix ? readText(block, PREFIX) : ''
   return checked({
     name: (prefix && `${prefix}/`) + readText(block, NAME),
     type: block[FLAG_AT] === 0 ? 'file' : (TYPES.get(block[FLAG_AT]!) ?? 'other'),
@@ -185,7 +185,8 @@ function paxRecord(key: string, value: Buffer): Buffer {
 function checksumOf(block: Buffer): number {
   const [offset, length] = CHECKSUM
   let sum = 0x20 * length
-  for (let at = 0; at < BLOCK_BYTES; at++) if (at < offset || at >= offset + length) sum += block[at]!
+  for (let at = 0; at < offset; at++) sum += block[at]!
+  for (let at = offset + length; at < BLOCK_BYTES; at++) sum += block[at]!
   return sum
 }
 
@@ -205,9 +206,15 @@ function writeNumber(block: Buffer, field: Field, value: number): void {
 }
 
 /** Octal digits or, if the first bit is set, GNU's binary number. */
-function readNumber(block: Buffer, [offset, length]: Field): number {
-  if (block[offset]! < 0x80) return Number.parseInt(block.toString('latin1', offset, offset + length), 8) || 0
-  return Number(BigInt.asIntN(8 * length - 1, BigInt(`0x${block.toString('hex', offset, offset + length)}`)))
+function readNumber(block: Buffer, field: Field): number {
+  let at = field[0]
+  const end = at + field[1]
+  if (block[at]! >= 0x80) return Number(BigInt.asIntN(8 * field[1] - 1, BigInt(`0x${block.toString('hex', at, end)}`)))
+  // A text for each number would take half of the time of a header.
+  let value = 0
+  while (at < end && block[at] === 0x20) at++
+  for (; at < end && block[at]! >= 0x30 && block[at]! <= 0x37; at++) value = 8 * value + block[at]! - 0x30
+  return value
 }
 
 function readText(block: Buffer, [offset, length]: Field): string {

@@ -13,23 +13,26 @@ export class TarInput {
     return this.#offset
   }
 
-  /** Whether the next read waits for the stream. */
-  get isEmpty(): boolean {
-    return this.#rest.length === 0
+  /** The bytes that can be read without a wait for the stream. */
+  get buffered(): Buffer {
+    return this.#rest
   }
 
   /** The next bytes, which stay to be read. They are fewer only at the stream's end. */
   async peek(sizeBytes: number): Promise<Buffer> {
-    while (this.#rest.length < sizeBytes) {
+    const parts = this.#rest.length > 0 ? [this.#rest] : []
+    for (let length = this.#rest.length; length < sizeBytes; ) {
       const next = await this.#chunks.next()
       if (next.done) break
-      this.#rest = this.isEmpty ? next.value : Buffer.concat([this.#rest, next.value])
+      parts.push(next.value)
+      length += next.value.length
     }
+    this.#rest = parts.length === 1 ? parts[0]! : Buffer.concat(parts)
     return this.#rest.subarray(0, sizeBytes)
   }
 
   async some(mostBytes: number): Promise<Buffer> {
-    if (this.isEmpty && (await this.peek(1)).length === 0) throw new Error('the archive is cut off')
+    if (this.#rest.length === 0 && (await this.peek(1)).length === 0) throw new Error('the archive is cut off')
     const taken = this.#rest.subarray(0, mostBytes)
     this.#rest = this.#rest.subarray(taken.length)
     this.#offset += taken.length

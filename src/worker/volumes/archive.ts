@@ -71,12 +71,12 @@ export async function readArchive(directory: string, input: Readable, signal: Ab
   }
   // Check the end marker, because tar accepts an archive that was cut off between two files.
   if (fed.status === 'rejected' || !tail.equals(END_OF_ARCHIVE)) throw unreadable('it is cut off, or not a tar archive')
-  return { isBackup: await isBackup(head), depths }
+  return { isBackup: isBackup(head), depths }
 }
 
 /** Every release begins with `./` in the pax format, without the owner's names. Another tar needs two options for that. */
-async function isBackup(head: Buffer): Promise<boolean> {
-  const first = await firstEntry(head)
+function isBackup(head: Buffer): boolean {
+  const first = firstEntry(head)
   return first?.header.name === './' && first.records.has('ctime') && !namesOwner(first.block)
 }
 
