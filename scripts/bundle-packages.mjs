@@ -1,5 +1,5 @@
-// Bundles the npm packages that many tests import into build/node_modules, where the compiled files find them first. Each test is a
-// process of its own, and would spend half a second on finding and reading the hundreds of files of these packages.
+// Bundles the npm packages that many tests import into build/node_modules, where the compiled files find them first. Each test
+// process would spend half a second on finding and reading the hundreds of files of these packages.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
@@ -16,6 +16,12 @@ const PACKAGES = {
   'tar-stream': { '.': '{ extract, pack }' },
   yargs: { '.': '{ default }', './helpers': '*' },
 }
+/** In a process that runs several test files, `t` is the test of the present file: see test/runner/run-group.ts. */
+const TAP = `import root from '../@tapjs/index.mjs'
+let t = root
+export { t as default }
+export const enterFile = (file) => { t = file }
+`
 
 async function bundleEntry(name, entry, names) {
   const file = entry === '.' ? './index.mjs' : `${entry}.mjs`
@@ -30,7 +36,7 @@ async function bundleEntry(name, entry, names) {
     plugins: isTap ? [] : STUBS,
     banner: { js: "const require = process.getBuiltinModule('node:module').createRequire(import.meta.url)" },
   })
-  if (isTap) writeFileSync(join(FOLDER, name, file), `export ${names} from '../@tapjs/${file}'`)
+  if (isTap) writeFileSync(join(FOLDER, name, file), TAP)
   return [entry, file]
 }
 

@@ -1,6 +1,6 @@
 // The runner of test/runner/ on small projects: what it starts beside what, what it reports, and which changes void a pass.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import t, { type Test } from 'tap'
@@ -165,6 +165,28 @@ t.test('an uncaught error fails a unit test that has passed its assertions', PAT
   t.match(said, 'nobody awaits this')
 })
 
+t.test('unit files of a folder share a process, and each has its own folder, variables and end', PATIENT, async (t) => {
+  const file = (body: string): string => `import t from 'tap'\n${body}`
+  const root = project(t, {
+    'api/a': file(`globalThis.open = 1; process.env.LEFT = '1'; process.chdir('/')
+      t.teardown(() => globalThis.open--); t.test('first', async (t) => t.pass())`),
+    'api/b': file(`t.test('second', async (t) => {
+      t.same([globalThis.open, process.env.LEFT, process.cwd() === '/'], [0, undefined, false]); t.fail('wrong') })`),
+    'api/c': file(''),
+    'api/d': `// Needs: ip\n${file('t.equal(globalThis.open, undefined)')}`,
+    'lib/a': file('t.pass()'),
+    'lib/b': file(`t.test('late', async () => { await null; process.exit(3) })`),
+  })
+  write(root, { 'package.json': '{ "type": "module" }' })
+  symlinkSync(join(projectRoot, 'build/node_modules'), join(root, 'build/node_modules'))
+  const said = await output({ root, suites: ['unit'], demandsAll: true })
+  t.match(said, /^FAIL build\/test\/api\/a\.test\.js and 2 more /m)
+  t.match(said, 'not ok build/test/api/b.test.js > second > wrong')
+  t.match(said, 'build/test/api/c.test.js: it asserts nothing')
+  t.match(said, /^not ok build\/test\/lib\/b\.test\.js/m)
+  t.match(said, /\n4 passed [2-9] failed 1 skipped\n$/)
+})
+
 t.test('two files really run at the same time', PATIENT, async (t) => {
   const meeting = (own: string, other: string) => `const fs = require('node:fs'); fs.writeFileSync('${own}', '')
     const looking = setInterval(() => fs.existsSync('${other}') && (clearInterval(looking), ${PASSES}), 10)
@@ -271,6 +293,7 @@ t.test('the pool fills its places, lends a lab to one file at a time, and leaves
       needs: [],
       sharesLab: source.startsWith('shared'),
       runsAlone: source === 'alone',
+      sharesProcess: false,
     }),
   )
   const running = new Set<string>()

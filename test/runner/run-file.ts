@@ -7,6 +7,7 @@ import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } fr
 import { SourceMap } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import type { Test } from 'tap'
 import type { Parser, Result } from 'tap-parser'
 
@@ -36,6 +37,8 @@ export interface Outcome {
 export interface FileRun {
   readonly root: string
   readonly built: string
+  /** further files for the same process */
+  readonly followers: readonly string[]
   readonly node: string
   readonly env: NodeJS.ProcessEnv
   /** whether tap follows each promise, so that a test with an uncaught error still removes its lab */
@@ -51,10 +54,11 @@ const OUTPUT_MS = 5_000
 const OUTPUT_BYTES_MAX = 4 * 1024 ** 2
 const RESOLVE_BUILT = new URL('../../../scripts/resolve-built.mjs', import.meta.url)
 const UNTRACED = new URL('./untraced-file.js', import.meta.url)
+const RUN_GROUP = fileURLToPath(new URL('./run-group.js', import.meta.url))
 const TIMED = '"$@" 3>&-; code=$?; LC_ALL=C; times >&3; exit $code'
 
 export async function runFile(parent: Test, run: FileRun): Promise<Outcome> {
-  const { root, built, node, env, isTraced, limitMs, signal } = run
+  const { root, built, followers, node, env, isTraced, limitMs, signal } = run
   const startMs = performance.now()
   const found: Findings = { counts: { cases: 0, passed: 0, failed: 0, skipped: 0 }, failures: [], skips: [] }
   const withoutHooks = env.NODE_OPTIONS ? [`NODE_OPTIONS=${env.NODE_OPTIONS}`] : ['-u', 'NODE_OPTIONS']
@@ -65,9 +69,19 @@ export async function runFile(parent: Test, run: FileRun): Promise<Outcome> {
   const errorsFile = openSync(errorsPath, 'a')
   let times = ''
   let end = 'no start'
+  const isGroup = followers.length > 0
+  let current = built
+  const countCases = (file: Parser): unknown => file.on('child', () => found.counts.cases++)
+  const watchFile = (file: Parser): void => {
+    current = file.name
+    countCases(file)
+    const before = countOf(found)
+    file.once('complete', ({ plan }) => plan.skipReason || skipIfEmpty(found, file.name, before, undefined))
+  }
   parent.once('subtestAdd', (file) => {
-    watch(file.parser, built, found)
-    file.parser.on('child', () => found.counts.cases++)
+    watch(file.parser, isGroup ? '' : built, found)
+    if (isGroup) file.parser.on('child', watchFile)
+    else countCases(file.parser)
     file.once('preprocess', (options: SpawnOptions) => {
       Object.assign(options, { detached: true, stdio: ['ignore', 'pipe', errorsFile, 'pipe'] })
     })
@@ -90,7 +104,8 @@ export async function runFile(parent: Test, run: FileRun): Promise<Outcome> {
       })
     })
   })
-  const results = await parent.spawn('bash', ['-c', TIMED, 'bash', 'env', ...withoutHooks, node, ...flags, built], {
+  const files = isGroup ? [RUN_GROUP, built, ...followers] : [built]
+  const results = await parent.spawn('bash', ['-c', TIMED, 'bash', 'env', ...withoutHooks, node, ...flags, ...files], {
     name: built,
     cwd: root,
     env: { ...env, TAP_TIMEOUT: String(limitMs / 1_000) },
@@ -102,13 +117,10 @@ export async function runFile(parent: Test, run: FileRun): Promise<Outcome> {
   rmSync(dirname(errorsPath), { recursive: true })
   const { counts, failures, skips } = found
   if (failures.length === 0 && (end !== 'exit code 0' || !results?.ok)) {
-    failures.push(`not ok ${built}: it ended with ${end}\n`)
+    failures.push(`not ok ${current}: it ended with ${end}\n`)
     counts.failed++
   }
-  if (failures.length + skips.length + counts.passed === 0) {
-    skips.push(`${built}: ${results?.plan.skipReason || 'it asserts nothing'}`)
-    counts.skipped++
-  }
+  skipIfEmpty(found, built, 0, results?.plan.skipReason)
   return {
     kind: failures.length > 0 ? 'failed' : skips.length > 0 ? 'skipped' : 'passed',
     counts,
@@ -127,25 +139,36 @@ interface Findings {
   readonly skips: string[]
 }
 
+function countOf({ counts, failures, skips }: Findings): number {
+  return failures.length + skips.length + counts.passed
+}
+
+function skipIfEmpty(found: Findings, built: string, countBefore: number, reason: string | undefined): void {
+  if (countOf(found) > countBefore) return
+  found.skips.push(`${built}: ${reason || 'it asserts nothing'}`)
+  found.counts.skipped++
+}
+
 /** Counts the assertions of a parser and its subtests. */
 function watch(parser: Parser, name: string, found: Findings): void {
+  const within = (part: string): string => (name ? `${name} > ${part}` : part)
   const groups = new Map<string, Parser>() // the result line of a subtest only sums up its assertions
   parser.on('child', (child: Parser) => {
     groups.set(child.name, child)
-    watch(child, `${name} > ${child.name}`, found)
+    watch(child, within(child.name), found)
   })
   parser.on('assert', (result: Result) => {
     const group = groups.get(result.name)
     groups.delete(result.name)
     if (result.skip || result.todo) {
       found.counts.skipped++
-      found.skips.push(`${name} > ${result.name}${typeof result.skip === 'string' ? `: ${result.skip}` : ''}`)
+      found.skips.push(`${within(result.name)}${typeof result.skip === 'string' ? `: ${result.skip}` : ''}`)
     } else if (!group && result.ok) found.counts.passed++
     else if (!result.ok && (!group || group.ok || group.count === 0)) {
       found.counts.failed++
       const { diff, source: _source, at, ...rest } = result.diag ?? {}
       const where = at?.fileName ? ` (${at.fileName}:${at.lineNumber}:${at.columnNumber})` : ''
-      found.failures.push(`not ok ${name} > ${result.name}${where}\n${diff ?? `${JSON.stringify(rest, null, 2)}\n`}`)
+      found.failures.push(`not ok ${within(result.name)}${where}\n${diff ?? `${JSON.stringify(rest, null, 2)}\n`}`)
     }
   })
 }

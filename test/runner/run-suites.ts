@@ -7,6 +7,7 @@ import { machineNode, productNode } from '../../lab/product-node.ts'
 import { errorMessage } from '../../src/lib/errors.ts'
 import { FILE_TIMEOUT_MS, LAB_NAME, SHARED_LAB_VARIABLE } from '../e2e/support/shared-lab.ts'
 import { Evidence, evidencePath } from './evidence.ts'
+import { grouped } from './file-groups.ts'
 import { inputHasher } from './inputs.ts'
 import { SAMPLE_MS, type Sample, sampleLoad } from './load.ts'
 import { filesOfPart, type Part } from './part.ts'
@@ -89,7 +90,11 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
   const sample = (): number => load.push(sampleLoad([...running].map(shortName)))
   const sampling = setInterval(sample, SAMPLE_MS)
   await pool(
-    inOrder(possible, long === 'soak', (file) => results[file.source]?.wallMs),
+    inOrder(
+      long || names.length > 0 ? possible : grouped(possible),
+      long === 'soak',
+      (file) => results[file.source]?.wallMs,
+    ),
     {
       jobs,
       signal,
@@ -115,7 +120,9 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         const limitMs = long ? LONG_LIMIT_MS : file.folder === 'unit' ? UNIT_LIMIT_MS : FILE_TIMEOUT_MS
         running.add(file)
         const firstSample = sample() - 1
-        const outcome = await runFile(t, { root, built, node, env, isTraced: file.folder !== 'unit', limitMs, signal })
+        const followers = (file.followers ?? []).map(({ source }) => builtPath(source))
+        const isTraced = file.folder !== 'unit'
+        const outcome = await runFile(t, { root, built, followers, node, env, isTraced, limitMs, signal })
         if (outcome.kind === 'failed' && !signal.aborted) {
           sample()
           const sharedLabDir = file.sharesLab ? env[SHARED_LAB_VARIABLE] : undefined
@@ -129,7 +136,7 @@ export async function runSuites(options: RunOptions): Promise<Counts> {
         if (outcome.kind === 'skipped' && long) sum.failed++
         const result = { hash, hasFailed: outcome.kind === 'failed', wallMs: outcome.wallMs, shareMs: turn.shareMs() }
         if (outcome.kind !== 'skipped') recordResult(record, file.source, result)
-        sayOutcome(built, outcome, long !== undefined)
+        sayOutcome(built + andMore(file), outcome, long !== undefined)
         if (outcome.kind === 'failed')
           console.log(`# its output, its labs' logs and the load: ${evidencePath(file)}/\n`)
         return outcome.kind !== 'failed'
@@ -175,6 +182,10 @@ export function sayRecord(root: string, suite: Suite, hashOf = inputHasher(root)
   return left.length
 }
 
+function andMore({ followers = [] }: TestFile): string {
+  return followers.length > 0 ? ` and ${followers.length} more` : ''
+}
+
 function failed(count: number): string {
   return count === 1 ? '1 failure' : `${count} failures`
 }
@@ -212,8 +223,6 @@ function sayLeftOut(lacks: ReadonlyMap<TestFile, string | undefined>): void {
 function saySlowest(outcomes: ReadonlyMap<TestFile, Outcome>): void {
   if (outcomes.size <= SLOWEST) return
   console.log(`\n# the slowest files of ${Math.round(process.uptime())} s`)
-  for (const [{ source }, { wallMs }] of [...outcomes]
-    .toSorted(([, a], [, b]) => b.wallMs - a.wallMs)
-    .slice(0, SLOWEST))
-    console.log(`${String(Math.round(wallMs / 1_000)).padStart(4)} s ${source}`)
+  for (const [file, { wallMs }] of [...outcomes].toSorted(([, a], [, b]) => b.wallMs - a.wallMs).slice(0, SLOWEST))
+    console.log(`${String(Math.round(wallMs / 1_000)).padStart(4)} s ${file.source}${andMore(file)}`)
 }

@@ -16,6 +16,9 @@ export interface TestFile {
   readonly needs: readonly string[]
   readonly sharesLab: boolean
   readonly runsAlone: boolean
+  readonly sharesProcess: boolean
+  /** the files that run after it in its process: see file-groups.ts */
+  readonly followers?: readonly TestFile[]
 }
 
 /** A path of the sources, as tsc names its output. */
@@ -67,6 +70,11 @@ export function testFiles(root: string, suites: readonly Suite[], names: readonl
         needs: makesHosts ? [LAB] : [...new Set(stated)],
         sharesLab: makesHosts && /\b(sharedCluster|sharedLab|freshCluster|bareLab)\(/.test(text),
         runsAlone: topLine(text, 'Runs alone') !== undefined,
+        sharesProcess:
+          folder === 'unit' &&
+          stated.length === 0 &&
+          !source.startsWith('test/sim/') &&
+          /^import .* from 'tap'$/m.test(text),
       }
     })
 }
@@ -96,8 +104,11 @@ export function inOrder(
     if (runsAlone) return 4
     return isSoak && folder === 'unit' ? 2 : 3
   }
-  const guessMs = ({ source, folder }: TestFile): number =>
-    folder !== 'unit' ? 60_000 : source.startsWith('test/sim/') ? 5_000 : 1_500
+  const guessMs = ({ source, folder, followers = [] }: TestFile): number => {
+    if (folder !== 'unit') return 60_000
+    const fileMs = source.startsWith('test/sim/') ? 20_000 : /^test\/(cli|daemon|manager)\//.test(source) ? 4_000 : 500
+    return fileMs * (1 + followers.length)
+  }
   const timeMs = (file: TestFile): number =>
     lastTimeMs(file) ?? guessMs(file) * (LONGEST.includes(shortName(file)) ? 4 : 1)
   const longestFirst = files.toSorted((a, b) => timeMs(b) - timeMs(a))
