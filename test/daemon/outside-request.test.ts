@@ -43,6 +43,8 @@ const proxyPort = await listen(
 const receiver = await startReceiver(t)
 
 // No name leaves this machine. The process stands still after the first attempt has begun, so that this attempt takes 400 ms.
+const { lookup } = dns
+t.teardown(() => Object.assign(dns, { lookup }))
 Object.assign(dns, {
   lookup: (host: string, _options: unknown, done: (error: Error | null, found?: unknown) => void) => {
     if (host !== 'distant.test') return setImmediate(done, Object.assign(new Error('unknown'), { code: 'ENOTFOUND' }))

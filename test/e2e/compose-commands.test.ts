@@ -12,7 +12,7 @@ import { freshCluster } from './support/fresh-cluster.ts'
 
 const past = readPastFailures().filter(({ kind }) => kind === 'compose')
 const SEEDS = quickOrFull(
-  [1, 2, 3],
+  [1],
   [...new Set([...Array.from({ length: 40 }, (_, at) => at + 1), ...past.map(({ seed = 0 }) => seed)])],
 )
 

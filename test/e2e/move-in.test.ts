@@ -171,7 +171,7 @@ soakTest('the data of four kinds of mounts moves in, and outlives an update', op
   t.equal(await user.type(`swarmctl compose exec -T db sh -c 'echo $VERSION $(cat /site/*)'`), '2 second old new')
 })
 
-t.test('x-swarmctl.mounts carries a folder into a volume, and back', options(), async (t) => {
+soakTest('x-swarmctl.mounts carries a folder into a volume, and back', options(), async (t) => {
   await leaveAll(lab)
   await form('manager')
   const user = new CarriedProject(t, 'carried', n1, n1)

@@ -2,7 +2,6 @@
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Test } from 'tap'
-import { runUntraced } from '../support/untraced.ts'
 
 /** as scripts/bundle-packages.mjs writes it */
 interface BundledTap {
@@ -14,7 +13,6 @@ const { default: t, enterFile } = (await import('tap')) as unknown as BundledTap
 const [folder, env] = [process.cwd(), { ...process.env }]
 for (const built of process.argv.slice(2)) {
   await t.test(built, { testdir: resolve('.tap/fixtures', built.replaceAll('/', '-')) }, async (file) => {
-    runUntraced(file)
     enterFile(file)
     await import(pathToFileURL(built).href)
   })

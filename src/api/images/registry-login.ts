@@ -28,6 +28,8 @@ export function paddedLogin(header: string): string {
 
 /** Field names are case-insensitive, as in Go. An invalid header gives an empty login. */
 export function decodeLogin(header: string): RegistryLogin {
+  // Most services have none, and a parser's error at each of their reconciliations is slow.
+  if (header === '') return {}
   try {
     const fields = Object.entries(JSON.parse(Buffer.from(header, 'base64url').toString('utf8')) as object)
     const texts = new Map(
