@@ -84,7 +84,7 @@ const OF_PROJECTS: readonly LedgerCommand[] = [
     weight: 2,
     run: async (db) => {
       const old = rename(db)
-      await assert.rejects(db.up('-f no-port.yaml'), new RegExp(`swarmctl service rm ${old}`))
+      await assert.rejects(db.up('-f no-port.yaml'), new RegExp(`Two writers damage .* service rm ${old}`))
       await db.user().type(`swarmctl service rm ${old}`)
       await db.up()
     },
