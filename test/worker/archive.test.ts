@@ -50,8 +50,20 @@ t.test('a backup is told from what tar makes of the same folder', async (t) => {
 })
 
 t.test('only the levels that have an entry count', async (t) => {
-  for (const [words, depths] of Object.entries({ '.': [0, 1, 2], '*': [1, 2], './pgdata/*': [2], '-T /dev/null': [] }))
-    t.strictSame([...(await read(shell(`tar -cf - ${words}`))).depths], depths, words)
+  for (const [words, depths] of Object.entries({
+    '.': [0, 1, 2],
+    '*': [1, 2],
+    './pgdata/*': [2],
+    '-T /dev/null': [],
+  })) {
+    const { hasDepth } = await read(shell(`tar -cf - ${words}`))
+    const found = await Promise.all([0, 1, 2, 3].map(hasDepth))
+    t.strictSame(
+      found.flatMap((has, depth) => (has ? depth : [])),
+      depths,
+      words,
+    )
+  }
 })
 
 t.test('a plain archive that arrives with its zeros gets its holes back', async (t) => {

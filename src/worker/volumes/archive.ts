@@ -1,6 +1,6 @@
 // Writes a directory as a tar stream and reads one back, with owners, ACLs, extended attributes, hard links and holes.
 
-import { createInterface } from 'node:readline'
+import { open } from 'node:fs/promises'
 import type { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { sparseTar } from '../../lib/encoding/plain-tar.ts'
@@ -12,8 +12,8 @@ import { startProgram } from '../../lib/process/program.ts'
 export interface ArchiveFacts {
   /** It has the form that `writeArchive` gives it, so its top is a volume's root. */
   readonly isBackup: boolean
-  /** The levels that have an entry, with 0 for `./`. A folder without an entry gets its owner and mode from tar, not from the archive. */
-  readonly depths: ReadonlySet<number>
+  /** Whether a level has an entry, with 0 for `./`. A folder without one gets its owner and mode from tar, not from the archive. */
+  readonly hasDepth: (depth: number) => Promise<boolean>
 }
 
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-']
@@ -46,14 +46,16 @@ export async function writeRenamed(
   await Promise.all([ended, pipeline(child.stdout, output, { end: false })])
 }
 
-/** @throws {CodedError} INVALID_PARAMETER if the input is not a whole tar archive */
+/**
+ * @param directory lies in a scratch folder, which also gets the list of the entries
+ * @throws {CodedError} INVALID_PARAMETER if the input is not a whole tar archive
+ */
 export async function readArchive(directory: string, input: Readable, signal: AbortSignal): Promise<ArchiveFacts> {
-  const args = ['--extract', '--verbose', '--same-permissions', '--ignore-zeros', ...FLAGS, `--directory=${directory}`]
-  const { child, ended } = startProgram('tar', args, { signal, isLong: true })
-  const depths = new Set<number>()
-  createInterface({ input: child.stdout }).on('line', (path) =>
-    depths.add(path.split('/').filter((name) => name !== '' && name !== '.').length),
-  )
+  // Through a pipe, each line would wake this process, which costs more than unpacking a small file.
+  const listing = `${directory}.list`
+  const args = ['--extract', '--verbose', `--index-file=${listing}`, '--same-permissions', '--ignore-zeros', ...FLAGS]
+  const { child, ended } = startProgram('tar', [...args, `--directory=${directory}`], { signal, isLong: true })
+  child.stdout.resume()
   let [head, tail] = [Buffer.alloc(0), Buffer.alloc(0)]
   async function* chunks(): AsyncIterable<Buffer> {
     for await (const chunk of input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
@@ -71,7 +73,18 @@ export async function readArchive(directory: string, input: Readable, signal: Ab
   }
   // Check the end marker, because tar accepts an archive that was cut off between two files.
   if (fed.status === 'rejected' || !tail.equals(END_OF_ARCHIVE)) throw unreadable('it is cut off, or not a tar archive')
-  return { isBackup: isBackup(head), depths }
+  return { isBackup: isBackup(head), hasDepth: (depth) => listsDepth(listing, depth) }
+}
+
+async function listsDepth(listing: string, depth: number): Promise<boolean> {
+  const file = await open(listing)
+  try {
+    for await (const path of file.readLines())
+      if (path.split('/').filter((name) => name !== '' && name !== '.').length === depth) return true
+    return false
+  } finally {
+    await file.close()
+  }
 }
 
 /** Every release begins with `./` in the pax format, without the owner's names. Another tar needs two options for that. */

@@ -138,14 +138,14 @@ export class VolumeArchives {
       const files = join(scratch, 'data')
       const whole = strip > 0 ? join(scratch, 'archive') : files
       await mkdir(whole, { mode: 0o755 })
-      const { isBackup, depths } = await withDiskReserve(disk.scratch, clock, signal, (sparing) =>
+      const { isBackup, hasDepth } = await withDiskReserve(disk.scratch, clock, signal, (sparing) =>
         readArchive(whole, input, sparing),
       )
       if (strip > 0) await stripFolders(whole, strip, files)
       const present = { name, stamp: '' }
       const former = (await this.#options.catalog.absence(present)) ? undefined : await this.directoryOf(present)
       if (checksFolder && (strip > 0 || !isBackup)) await refuseWrongArchive(files, former, name, strip)
-      if (former && !depths.has(strip)) await copyOwnerAndMode(former, files)
+      if (former && !(await hasDepth(strip))) await copyOwnerAndMode(former, files)
       const isOther = former !== undefined && (await sharesNoName(files, former))
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
