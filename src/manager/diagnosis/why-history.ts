@@ -138,7 +138,7 @@ export function restartCause(view: StoreView, { origin }: Task): string {
   const stored = origin?.detail ?? 'the previous task ended'
   const predecessor = view.get('task', origin?.predecessorId ?? '')
   const whole = predecessor ? endText(predecessor) : ''
-  return whole.startsWith(stored.replace(/…$/, '')) ? whole : withNodeName(view, stored, predecessor?.nodeId ?? '')
+  return whole.startsWith(stored.replace(/\u2026$/, '')) ? whole : withNodeName(view, stored, predecessor?.nodeId ?? '')
 }
 
 export function endText({ id, status }: Task): string {
