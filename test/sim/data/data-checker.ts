@@ -247,6 +247,8 @@ export class DataChecker {
     if (next.recovery?.at !== old.recovery?.at) {
       cluster.mark('recovery')
       this.#claims.recovered(next.spec.Name)
+      for (const { nodeId, writes = [] } of this.#claims.named(next.spec.Name))
+        if (nodeId === old.nodeId) this.#divergences.givenUp(writes)
     } else if (old.move && !next.move) cluster.mark(old.nodeId === next.nodeId ? 'move abandoned' : 'move')
     if (next.problem?.at !== old.problem?.at && next.problem?.message.includes('longer pause'))
       cluster.mark('copy fails for its pause')

@@ -19,7 +19,7 @@ export class Divergences {
   #unnamed: { readonly name: string; readonly writes: Contents }[] = []
   /** by `host/name`: since when `volume check` asks for a choice */
   readonly #namedMs = new Map<string, number>()
-  /** the writes that the operator has replaced by a copy */
+  /** the writes that the operator or a failover has replaced by a copy */
   readonly #givenUp: Contents[] = []
   #dissolvedMs = Number.NEGATIVE_INFINITY
 
