@@ -39,6 +39,9 @@ function mount(sandbox: string): void {
   fs.symlinkSync('/proc/self/ns/net', sandbox)
 }
 
+// tap puts a captured function back into `fs`, but not into the named imports.
+t.teardown(syncBuiltinESMExports)
+
 t.test('the DNS rules follow a namespace at once, and the wait for it looks once a second', async (t) => {
   const sandbox = join(t.testdir(), 'sandbox')
   const { clock, nftCalls } = await waitingFor(sandbox)
