@@ -3,16 +3,16 @@
  * The groups depend only on the files' names, so a failure repeats.
  */
 import { dirname } from 'node:path'
+import { groupBy } from '../../src/lib/collections/group-by.ts'
 import type { TestFile } from './test-files.ts'
 
-/** Larger groups gain little more, and leave a core idle at the end of the run. */
+/** A large group that runs last would leave the other cores idle. */
 const GROUP_FILES = 20
 
 /** @returns the first file of each group, with its `followers`, and the files that need a process of their own */
 export function grouped(files: readonly TestFile[]): readonly TestFile[] {
-  const byFolder = new Map<string, TestFile[]>()
-  for (const file of files.filter(({ sharesProcess }) => sharesProcess))
-    byFolder.set(dirname(file.source), [...(byFolder.get(dirname(file.source)) ?? []), file])
+  const sharing = files.filter(({ sharesProcess }) => sharesProcess)
+  const byFolder = groupBy(sharing, ({ source }) => dirname(source))
   const groups = [...byFolder.values()].flatMap((all) => {
     const count = Math.ceil(all.length / GROUP_FILES)
     return all

@@ -20,7 +20,7 @@ export interface RawEntry {
   readonly records: PaxRecords
 }
 
-/** Returns the bytes of another entry, whose iteration reads the body with its padding; or undefined to keep the entry. */
+/** Returns the bytes of another entry, or undefined to keep the entry. Only the iterator may read `input`: the body and its padding. */
 export type Rewrite = (entry: RawEntry, input: TarInput) => AsyncIterable<Buffer> | undefined
 
 const MAX_PAX_BYTES = 64 * 1024 * 1024
@@ -54,7 +54,7 @@ export function firstEntry(head: Buffer): RawEntry | undefined {
 }
 
 async function* pieces(input: TarInput, rewrite: Rewrite): AsyncGenerator<Buffer> {
-  // The entries that stay are passed on together, because a wait for each one would cost more than all other work.
+  // The entries that stay are passed on together, because a wait for each one is slow.
   let keptBytes = 0
   for (;;) {
     const { entry, sizeBytes } = headersAt(input.buffered, keptBytes)

@@ -210,7 +210,7 @@ function readNumber(block: Buffer, field: Field): number {
   let at = field[0]
   const end = at + field[1]
   if (block[at]! >= 0x80) return Number(BigInt.asIntN(8 * field[1] - 1, BigInt(`0x${block.toString('hex', at, end)}`)))
-  // A text for each number would take half of the time of a header.
+  // parseInt would need a string for each of a header's six numbers, which is slow.
   let value = 0
   while (at < end && block[at] === 0x20) at++
   for (; at < end && block[at]! >= 0x30 && block[at]! <= 0x37; at++) value = 8 * value + block[at]! - 0x30
