@@ -139,7 +139,8 @@ t.test('a provider of acme.sh takes the place of nsupdate', OPTIONS, async (t) =
   // The lab's hosts share /var/lib with this machine.
   await reader.type('mount -t tmpfs tmpfs /var/lib')
   await reader.type('cp settings /etc/dns-hook/next; mv /etc/dns-hook/{next,settings}')
-  await reader.type(block('Try it on each'))
+  // This provider's cleanup removes every value of a record, and a renewal may run at any time.
+  await reader.type(block('Try it on each').replaceAll(RECORD, '_acme-challenge.trial.example.com.'))
   // The first order may have begun with the old settings.
   await reader.type("swarmctl route renew '*.example.com'")
   t.match(await reader.type("swarmctl route renew '*.example.com'"), 'has a new certificate')
