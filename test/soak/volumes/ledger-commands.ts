@@ -105,8 +105,8 @@ const OF_PROJECTS: readonly LedgerCommand[] = [
 ]
 
 const OF_SERVICES: readonly LedgerCommand[] = ['swarmctl', 'docker'].flatMap((program): readonly LedgerCommand[] => {
-  const service = (db: LedgerDatabase, words: string): Promise<string> =>
-    db.user().type(`DOCKER_HOST=${db.socket()} ${program} service ${words}`)
+  const line = (db: LedgerDatabase, words: string): string => `DOCKER_HOST=${db.socket()} ${program} service ${words}`
+  const service = (db: LedgerDatabase, words: string): Promise<string> => db.user().type(line(db, words))
   return [
     {
       name: `${program} service update, rollback`,
@@ -132,7 +132,10 @@ const OF_SERVICES: readonly LedgerCommand[] = ['swarmctl', 'docker'].flatMap((pr
       // On another node, the second replica would count as a member of a database cluster, with data of its own.
       run: (db, { host }) =>
         db.onlyOn(host, async () => {
-          await service(db, `scale -d ${db.service}=2`)
+          const { code, stderr } = await db.user().attempt(line(db, `scale -d ${db.service}=2`))
+          // After `up`, replicas share a volume, so the second could never start.
+          if (code !== 0 && db.storage !== 'bind') return assert.match(stderr, /only one database server runs on/)
+          assert.equal(code, 0, stderr)
           await waitsFor(db, db.service)
           await service(db, `scale -d ${db.service}=1`)
           await db.server()
