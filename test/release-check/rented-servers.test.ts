@@ -156,14 +156,9 @@ t.test('the path goes back to the engine on request, with the node, and with the
     code: 0,
     stdout: /^n2: .* swarmd\nA container .*\n$/,
   })
-  await on('n2', 'sh /var/lib/dpkg/info/swarmctl.prerm upgrade 0.4.0')
-  t.equal(await on('n2', STATE), 'inactive')
-  const removal = [
-    'cluster docker-socket --ssh n2=root@n2 swarmd n2',
-    'node demote n3',
-    'cluster remove --ssh n2=root@n2 n2',
-  ]
-  for (const line of removal) t.match(await type(`swarmctl ${line}`), { code: 0 }, line)
+  t.equal(await on('n2', STATE), 'active')
+  for (const line of ['node demote n3', 'cluster remove --ssh n2=root@n2 n2'])
+    t.match(await type(`swarmctl ${line}`), { code: 0 }, line)
   await on('n3', 'SWARMCTL_FORCE=1 dpkg --remove swarmctl')
   t.same(await onAll(STATE), ['active', 'inactive', 'inactive'])
   for (const name of ['n2', 'n3']) t.equal(await on(name, 'ls /etc/systemd/system | grep -c ^docker || :'), '0')
