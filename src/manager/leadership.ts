@@ -71,15 +71,15 @@ export class Leadership {
 
   /** the leader's loops; empty if this manager does not lead */
   get loops(): readonly KeyedLoop[] {
-    return this.#scope ? this.#loops : []
+    return this.#loops
   }
 
   get volumes(): VolumeLoops | undefined {
-    return this.#scope && this.#volumes
+    return this.#volumes
   }
 
   get allocator(): Allocator | undefined {
-    return this.#scope && this.#allocator
+    return this.#allocator
   }
 
   /**
@@ -104,6 +104,9 @@ export class Leadership {
     this.#transitions = this.#transitions.then(async () => {
       const scope = this.#scope
       this.#scope = undefined
+      this.#loops = []
+      this.#allocator = undefined
+      this.#volumes = undefined
       await scope?.close('leadership lost')
     })
     await this.#transitions
