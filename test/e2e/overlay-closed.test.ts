@@ -1,7 +1,6 @@
 // The rules for closed copies of stacks in a real kernel. A copy, production and a second copy share one overlay.
 import t from 'tap'
 import type { DataPlaneRecord } from '../../src/api/networks/data-plane.ts'
-import { quickTest } from '../support/soak.ts'
 import { ingress, service } from './support/plain-node.ts'
 import { type Container, front, networkRecord, PlainWorld, placesOf, serviceRecord } from './support/plain-world.ts'
 import { FILE_TIMEOUT_MS } from './support/shared-lab.ts'
@@ -62,7 +61,7 @@ const REFUSED = ['ECONNREFUSED']
 for (const { dataPlane } of nodes)
   dataPlane.exec('sysctl', '-qw', 'net.ipv4.icmp_ratelimit=0', 'net.ipv6.icmp.ratelimit=0')
 
-quickTest('a closed task is refused by the outside, its host and published ports', async (t) => {
+t.test('a closed task is refused by the outside, its host and published ports', async (t) => {
   t.same(await outcomes(app.place, OUTSIDE), REFUSED)
   t.same(await outcomes(app.place, [one.address, one.block.address, one.block.addressV6]), REFUSED)
   t.same(await outcomes(app.place, [one.address, two.address, two.addressV6, one.block.address], 8080), REFUSED)
@@ -70,24 +69,24 @@ quickTest('a closed task is refused by the outside, its host and published ports
   t.same(await outcomes(near.place, OUTSIDE), ['outside'], 'its neighbour is not')
 })
 
-quickTest('on a shared network it reaches its own copy, and no other stack', async (t) => {
+t.test('on a shared network it reaches its own copy, and no other stack', async (t) => {
   t.same(await outcomes(app.place, everyAddress(db)), ['db'])
   t.same(await outcomes(app.place, vipsOf(app)), ['app'])
   t.match(await app.place.ask(db.addresses[0], 80, { bytes: 1_000_000 }), / 1000000$/)
   t.same(await outcomes(app.place, [near, far, drill].flatMap(everyAddress)), REFUSED)
 })
 
-quickTest('it answers other stacks, and clients of its published port', async (t) => {
+t.test('it answers other stacks, and clients of its published port', async (t) => {
   for (const from of [near, far]) t.same(await outcomes(from.place, everyAddress(app)), ['app'], from.taskId)
   const entrances = nodes.flatMap(({ address, addressV6 }) => [address, addressV6])
   t.same(await outcomes(client, entrances, 8081), ['app'])
 })
 
-quickTest("a copy's task without records reaches nothing", async (t) => {
+t.test("a copy's task without records reaches nothing", async (t) => {
   t.same(await outcomes(early.place, [...OUTSIDE, ...everyAddress(near)]), REFUSED)
 })
 
-quickTest('an opened copy gets out, and closing it ends only its connections to others', async (t) => {
+t.test('an opened copy gets out, and closing it ends only its connections to others', async (t) => {
   world.change(staging(false))
   t.same(await outcomes(app.place, OUTSIDE), ['outside'])
   t.same(await outcomes(app.place, everyAddress(far)), ['far'])
