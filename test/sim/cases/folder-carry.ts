@@ -191,7 +191,9 @@ export class FolderCarry {
 
   #specs(isOnVolume: boolean): readonly ServiceSpec[] {
     const { given, main } = this.#world
-    const specs = [mainSpec(given, main), companySpec(given) ?? []].flat()
+    const specs = [mainSpec(given, main), companySpec(given) ?? []]
+      .flat()
+      .map((spec) => ({ ...spec, Labels: { ...spec.Labels, ...OF_UP } }))
     return isOnVolume ? specs.map(onVolume) : specs
   }
 }
@@ -205,6 +207,5 @@ function onVolume({ TaskTemplate: task, ...spec }: ServiceSpec): ServiceSpec {
       VolumeOptions: { Labels },
     }),
   )
-  const ofUp = { ...spec.Labels, ...OF_UP }
-  return { ...spec, Labels: ofUp, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
+  return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
 }
