@@ -1,14 +1,17 @@
 // Where tasks with bind mounts go, and what `status` says when their data stays behind.
 
 import t from 'tap'
+import { OLDEST_LEVEL } from '../../src/api/feature-levels.ts'
 import { EMPTY_FOLDER } from '../../src/api/mounts/bind-sources.ts'
 import type { ProblemJson } from '../../src/api/observe/problems.ts'
 import type { BindSourceState, MountSpec, ServiceSpec } from '../../src/api/spec.ts'
 import { atOnce } from '../../src/lib/async/slices.ts'
 import { createOneOff, oneOffJson } from '../../src/manager/control/services/one-offs.ts'
 import { volumeRenderer } from '../../src/manager/control/volumes/volumes.ts'
+import { waitingFolders } from '../../src/manager/placement/waiting-folders.ts'
 import { findProblems } from '../../src/manager/problems/find-problems.ts'
 import { movableTasks } from '../../src/manager/rebalance/rebalance-rules.ts'
+import { updateTo } from '../../src/manager/store/types.ts'
 import { updated } from '../../src/manager/volumes/claims/binding.ts'
 import { tasksMounting } from '../../src/manager/volumes/records/volume-users.ts'
 import { SmallCluster } from './support/small-cluster.ts'
@@ -387,6 +390,21 @@ t.test("a reader waits for the writer's node rather than start on an empty folde
   t.not(await places(c, 'free'), '')
   await contain(c, EMPTY_FOLDER, 'a mirror', 'a')
   t.equal(await places(c, 'reader'), 'n2')
+})
+
+t.test('before the upgrade is finished, the readers that will wait are listed', async (t) => {
+  const c = await startOnLast()
+  await c.write([updateTo({ ...c.store.cluster()!, featureLevel: OLDEST_LEVEL })])
+  await contain(c, EMPTY_FOLDER, EMPTY_FOLDER, 'a')
+  await c.create('reader', spec([READ], 2))
+  await c.create('free', spec([READ], 1, { 'io.swarmctl.binds': 'anywhere' }))
+  const listed = async (): Promise<readonly string[]> => {
+    await places(c)
+    return waitingFolders(c.store).map(({ service, record }) => `${service.spec.Name} ${record.nodeId}`)
+  }
+  t.same(await listed(), ['db n3', 'reader n3'])
+  await contain(c, EMPTY_FOLDER, 'older', 'a')
+  t.same(await listed(), ['db n3'])
 })
 
 t.test('a reader needs no emptied folder and no logs, and may restart where it has run', async (t) => {

@@ -42,6 +42,12 @@ interface Need {
   readonly places: readonly { readonly node: Node; readonly source: BindSource }[]
 }
 
+/** A folder of another service, and the source of the mount through which a task reads it. */
+export interface ReadFolder {
+  readonly path: string
+  readonly record: Volume
+}
+
 const NOT_AVAILABLE = 'data of a bind mount not available'
 
 /** Caches `sourcesOf`, because each placement compares its task with all services. */
@@ -106,15 +112,9 @@ export function sharedBindFilter(view: StoreView, task: Task): Filter | undefine
  * slot's other data or its pod may keep it there. If its constraints exclude the data, volumes/placement/excluded-data.ts decides.
  */
 export function readFolderFilter(view: StoreView, task: Task): Filter | undefined {
-  if (task.nodeId || task.standsFor || !hasFeature(view.cluster(), 'folderData') || runsAsJob(view, task))
-    return undefined
-  const read = sharesOf(view, task).flatMap((share) => {
-    const [record] = share.own.holdsData ? [] : readableFolders(view, task, share)
-    return record ? { path: share.own.path, record } : []
-  })
+  const read = task.nodeId || !hasFeature(view.cluster(), 'folderData') ? [] : readFolders(view, task)
   if (read.length === 0) return undefined
-  const lackingOn = (node: Node): (typeof read)[number] | undefined =>
-    read.find(({ path }) => lacksContents(node, path))
+  const lackingOn = (node: Node): ReadFolder | undefined => read.find(({ path }) => lacksContents(node, path))
   return {
     check: ({ node }) => !lackingOn(node) || isHomeOf(view, task, node.id),
     what: NOT_AVAILABLE,
@@ -127,6 +127,14 @@ export function readFolderFilter(view: StoreView, task: Task): Filter | undefine
     },
     dependsOnTasks: true,
   }
+}
+
+/** Empty for a job, which `sharedBindFilter` holds back. */
+export function readFolders(view: StoreView, task: Task): readonly ReadFolder[] {
+  if (task.standsFor || runsAsJob(view, task)) return []
+  return sharesOf(view, task)
+    .filter(({ own }) => !own.holdsData)
+    .flatMap((share) => readableFolders(view, task, share).map((record) => ({ path: share.own.path, record })))
 }
 
 /** The other service's folders in which the reader would find files. Logs are no data. */

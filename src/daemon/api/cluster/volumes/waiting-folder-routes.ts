@@ -1,7 +1,7 @@
 // `/swarmd/waiting-folders`, which `cluster upgrade` shows before the feature level rises.
 
 import type { WaitingFolderJson } from '../../../../api/volumes/waiting-folder.ts'
-import { waitingFolders } from '../../../../manager/tasks/waiting-folders.ts'
+import { waitingFolders } from '../../../../manager/placement/waiting-folders.ts'
 import { nodeName } from '../../../../manager/volumes/records/volume-texts.ts'
 import { sendJson } from '../../http/call.ts'
 import { leaderRoute, type Route } from '../../http/router.ts'
