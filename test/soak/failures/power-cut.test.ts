@@ -11,7 +11,7 @@ import { captured } from '../../e2e/support/capture.ts'
 import { mustDocker } from '../../e2e/support/registry.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 import { taskContainers } from '../../e2e/support/workload.ts'
-import { HOST, OrderSite, PASSWORD } from '../backups/order-site.ts'
+import { OrderSite, PASSWORD } from '../backups/order-site.ts'
 import { ownCluster } from '../support/own-lab.ts'
 
 const WAIT_MS = 180_000
@@ -32,7 +32,7 @@ for (const host of workers) await site.answers(host)
 
 const shell = async (host: LabHost, script: string, ...args: readonly string[]): Promise<string> =>
   (await host.exec(['sh', '-c', script, 'sh', ...args])).stdout.trim()
-const keyLine = await shell(n2, `sed -n '/BEGIN.*PRIVATE/{n;p}' $(find /run/swarmd -path '*/certificates/${HOST}')`)
+const keyLine = await shell(n2, `sed -n '/BEGIN.*PRIVATE/{n;p}' $(find /run/swarmd -path '*/certificates/*.pem')`)
 const SECRETS = [PASSWORD, Buffer.from(PASSWORD).toString('base64'), keyLine]
 
 const filesWithSecrets = (host: LabHost, ...folders: readonly string[]): Promise<string> =>
@@ -81,7 +81,7 @@ async function managerReturns(t: Test): Promise<void> {
 t.test("with the label off, no secret or key is on a worker's disk, sealed or not", async (t) => {
   t.match(
     await filesWithSecrets(n2, '/run/swarmd'),
-    /^(?=.*certificates\/shop)(?=.*\n)/s,
+    /^(?=.*certificates\/\w+\.pem)(?=.*\n)/s,
     'the search finds both in memory',
   )
   for (const host of workers) t.same([await readableOnDisk(host), sealedFiles(host)], ['', []])
