@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -45,8 +45,10 @@ function site(test: Test) {
 
 t.test('cp packs and unpacks them', async (t) => {
   const { root, source, equals } = site(t)
+  linkSync(fsPath(join(source, ONE)), fsPath(join(source, FOLDER, TWO)))
   await unpack(packPath(source, 'x'), 'x', { folder: root, name: 'copy' }, { warn: fail, placed: () => {} })
   t.equal(equals(join(root, 'copy')), '')
+  t.equal(statSync(fsPath(join(root, 'copy', ONE))).nlink, 2, 'a hard link stays one')
 })
 
 t.test('their edits are found, sent and written, and the replaced files are kept', async (t) => {

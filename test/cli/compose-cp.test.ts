@@ -10,7 +10,7 @@ import { type Headers, pack } from 'tar-stream'
 import type { TaskJson } from '../../src/api/responses/docker-json.ts'
 import type { VolumeJson } from '../../src/api/volumes/json.ts'
 import { requireCurrentData, requireLastingPath } from '../../src/cli/commands/compose/cp-ended.ts'
-import { lossNotice, possibleLinks } from '../../src/cli/commands/compose/cp-mounts.ts'
+import { lossNotice, possibleLinks, readOnlyNotice } from '../../src/cli/commands/compose/cp-mounts.ts'
 import { unpack } from '../../src/cli/commands/compose/cp-unpack.ts'
 import { VERSION } from '../../src/lib/version.ts'
 import { swarmctl } from './compose-run.ts'
@@ -120,6 +120,13 @@ t.test('a copy into files whose changes are kept gets no notice', async (t) => {
   }
   t.equal(notice('{}'), undefined)
   for (const choices of ['{"/conf":"drop"}', undefined]) t.match(notice(choices), 'will lack the copy')
+})
+
+t.test('a failed copy onto a read-only file of the project says where to change it', async (t) => {
+  const Secrets = ['ro:/a', 'rw:/b'].map((target) => ({ File: { Name: `files:1/1:${target}` } }))
+  const task = { Spec: { ContainerSpec: { Secrets } } } as unknown as TaskJson
+  t.match(readOnlyNotice(task, '/a'), 'run "swarmctl up"')
+  for (const path of ['/b', '/ab']) t.equal(readOnlyNotice(task, path), undefined)
 })
 
 t.test('compose version names swarmctl, and needs no daemon or project', async (t) => {

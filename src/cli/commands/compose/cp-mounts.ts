@@ -7,7 +7,9 @@ import { hasJobMode } from '../../../api/object-facts.ts'
 import type { TaskJson } from '../../../api/responses/docker-json.ts'
 import { SERVICE } from '../../../api/settings/services.ts'
 import type { MountSpec, ServiceSpec } from '../../../api/spec.ts'
+import { packedMounts } from '../../../api/stacks/project-files.ts'
 import { quote } from '../../../lib/go-text/fmt.ts'
+import { PROGRAM } from '../../line/program.ts'
 import type { ProjectContainer } from './containers.ts'
 
 /** Whether the path lies in a named volume or a bind mount. */
@@ -38,6 +40,13 @@ export function lossNotice(
   if (isOneOff || liesInVolume(mounts, path)) return undefined
   const what = hasVolumeIn(mounts, path) ? 'the copied files that lie outside its volumes' : 'the copy'
   return `${quote(path)} is in no volume, so the next container of ${key} will lack ${what}. A restart or an update makes a new container.`
+}
+
+/** Why a copy onto a file of the project has failed, of which the engine says only that it is busy; otherwise undefined. */
+export function readOnlyNotice({ Spec }: TaskJson, path: string): string | undefined {
+  if (!packedMounts(Spec?.ContainerSpec ?? {}).some((mount) => mount.isReadOnly && mount.path === path))
+    return undefined
+  return `${quote(path)} is mounted read-only from the project. Change it there, and run "${PROGRAM} up".`
 }
 
 /** The project's files whose changes the node keeps, which are as good as a volume. */

@@ -19,7 +19,7 @@ export function packPath(path: string, name: string): Readable {
 
 function* chunksOf(path: string, name: string): Iterable<Buffer> {
   let [pieces, sizeBytes]: [Buffer[], number] = [[], 0]
-  for (const piece of piecesOf(path, name)) {
+  for (const piece of piecesOf(path, name, new Map())) {
     pieces.push(piece)
     sizeBytes += piece.length
     if (sizeBytes < CHUNK_BYTES) continue
@@ -29,18 +29,29 @@ function* chunksOf(path: string, name: string): Iterable<Buffer> {
   yield Buffer.concat([...pieces, END_OF_ARCHIVE])
 }
 
-function* piecesOf(path: string, name: string): Iterable<Buffer> {
+/** @param firstNames of the files with several links that the archive has so far, by device and inode */
+function* piecesOf(path: string, name: string, firstNames: Map<string, string>): Iterable<Buffer> {
   const stats = lstatSync(fsPath(path))
-  const type = typeOf(stats)
+  const firstName = stats.isFile() && stats.nlink > 1 ? firstNameOf(path, name, firstNames) : name
+  const type = firstName === name ? typeOf(stats) : 'link'
   if (type === undefined) return
   const { uid, gid } = stats
   const size = type === 'file' ? stats.size : 0
-  const linkname = type === 'symlink' ? slashed(readLink(path)) : ''
+  const linkname = type === 'symlink' ? slashed(readLink(path)) : type === 'link' ? firstName : ''
   const [mode, mtime] = [containerMode(stats.mode & 0o7777), Math.floor(stats.mtimeMs / 1000)]
   if (name !== '') yield encodeHeader({ name, type, linkname, mode, uid, gid, size, mtime })
   if (size > 0) yield* contentsOf(path, size)
   if (type !== 'directory') return
-  for (const child of readNames(path).sort()) yield* piecesOf(path + sep + child, name ? `${name}/${child}` : child)
+  for (const child of readNames(path).sort())
+    yield* piecesOf(path + sep + child, name ? `${name}/${child}` : child, firstNames)
+}
+
+function firstNameOf(path: string, name: string, firstNames: Map<string, string>): string {
+  // Two large inode numbers can be the same as a double.
+  const { dev, ino } = lstatSync(fsPath(path), { bigint: true })
+  const key = `${dev} ${ino}`
+  if (!firstNames.has(key)) firstNames.set(key, name)
+  return firstNames.get(key)!
 }
 
 /** A log may grow while it is read, so this ends at the size that the header has. */

@@ -20,7 +20,7 @@ import { clusterVolumes } from '../up/deployed-project.ts'
 import { atContainer, type ProjectContainer, projectContainers } from './containers.ts'
 import { requireCurrentData, requireLastingPath } from './cp-ended.ts'
 import { untilInterrupted } from './cp-interruption.ts'
-import { lossNotice } from './cp-mounts.ts'
+import { lossNotice, readOnlyNotice } from './cp-mounts.ts'
 import { exactOperand } from './cp-operand.ts'
 import { packPath } from './cp-pack.ts'
 import { type CopySource, entryName, type Landing, landingOf, namesFolder, splitOperand } from './cp-paths.ts'
@@ -204,7 +204,8 @@ async function upload(
     if (error instanceof DaemonError && error.status < 500) throw error
     throw cutShort(
       failed.signal.aborted ? failed.signal.reason : error,
-      `The copy in ${container.name}:${printable(path)} may be incomplete: the engine writes in place, so a file may be cut short or missing. Copy it again.`,
+      readOnlyNotice(container.task, path) ??
+        `The copy in ${container.name}:${printable(path)} may be incomplete: the engine writes in place, so a file may be cut short or missing. Copy it again.`,
     )
   } finally {
     // The engine may refuse an archive before its end, and the request would stay open.
