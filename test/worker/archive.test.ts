@@ -72,3 +72,13 @@ t.test('a plain archive that arrives with its zeros gets its holes back', async 
   t.ok(statSync(join(to, 'pgdata/wal')).blocks < 1000)
   await t.rejects(read(plain.subarray(0, 500_000)), { code: 'INVALID_PARAMETER' })
 })
+
+t.test('an archive that is cut off behind a file that ends in zeros is refused', async (t) => {
+  const from = folder()
+  shell(`cd ${from}; for name in ${'n'.repeat(150)} next; do { echo page; head -c 8187 /dev/zero; } >$name; done`)
+  for (const format of ['gnu', 'posix', 'posix --pax-option=comment=global']) {
+    const whole = shell(`cd ${from}; tar -cf - --format=${format} nn* next`)
+    await read(whole)
+    await t.rejects(read(whole.subarray(0, whole.indexOf('page\n') + 8192)), /cut off/, format)
+  }
+})

@@ -23,10 +23,12 @@ export interface RawEntry {
 /** Returns the bytes of another entry, or undefined to keep the entry. Only the iterator may read `input`: the body and its padding. */
 export type Rewrite = (entry: RawEntry, input: TarInput) => AsyncIterable<Buffer> | undefined
 
+/** `other` covers global pax headers, and GNU's incremental and old sparse entries. */
+const WITH_BODY: ReadonlySet<TarHeader['type']> = new Set(['file', 'long-name', 'long-link', 'other'])
 const MAX_PAX_BYTES = 64 * 1024 * 1024
 const CHUNK_BYTES = 64 * 1024
 
-/** @throws {Error} if the archive ends within an entry */
+/** @throws {Error} if the archive ends within an entry, or after one without the zeros that end it */
 export async function* rewriteTar(archive: AsyncIterable<Buffer>, rewrite: Rewrite): AsyncIterable<Buffer> {
   const chunks = archive[Symbol.asyncIterator]()
   const input = new TarInput(chunks)
@@ -70,8 +72,10 @@ async function* pieces(input: TarInput, rewrite: Rewrite): AsyncGenerator<Buffer
       await input.take(sizeBytes)
       yield* other
     } else if (isWhole) return yield* input.rest()
-    else if ((await input.peek(sizeBytes)).length < sizeBytes)
-      return yield* sizeBytes === BLOCK_BYTES ? input.rest() : input.upTo(input.offset + sizeBytes)
+    else if ((await input.peek(sizeBytes)).length < sizeBytes) {
+      const isNoArchive = input.offset === 0 && sizeBytes === BLOCK_BYTES
+      return yield* isNoArchive ? input.rest() : input.upTo(input.offset + sizeBytes)
+    }
   }
 }
 
@@ -85,7 +89,7 @@ function headersAt(bytes: Buffer, start: number): { readonly entry?: RawEntry; r
   const body = bytes.subarray(start + BLOCK_BYTES, start + BLOCK_BYTES + (isPax ? first.size : 0))
   const records = own && unlessDamaged(() => decodeRecords(body))
   const header = own && records && unlessDamaged(() => ({ ...own, ...fieldsOf(records) }))
-  if (!header || !records || (header.type !== 'file' && header.size > 0)) return { sizeBytes }
+  if (!header || !records || (header.size > 0 && !WITH_BODY.has(header.type))) return { sizeBytes }
   return { entry: { header, block: bytes.subarray(start + paxBytes, start + sizeBytes), records }, sizeBytes }
 }
 

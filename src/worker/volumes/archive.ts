@@ -71,7 +71,7 @@ export async function readArchive(directory: string, input: Readable, signal: Ab
   } catch (error) {
     throw errorCode(error) === 'PROGRAM_FAILED' ? unreadable(errorMessage(error)) : error
   }
-  // Check the end marker, because tar accepts an archive that was cut off between two files.
+  // tar accepts an archive that was cut off between two files. `sparseTar` does not, but it follows only the headers that it knows.
   if (fed.status === 'rejected' || !tail.equals(END_OF_ARCHIVE)) throw unreadable('it is cut off, or not a tar archive')
   return { isBackup: isBackup(head), hasDepth: (depth) => listsDepth(listing, depth) }
 }
