@@ -191,6 +191,29 @@ soakTest('a backup of a volume in use is restored whole, and a damaged one chang
   t.match(again.stdout, /Its previous data is kept as keep_other\.replaced-/)
 })
 
+soakTest('a restore refuses a running reader, and restores in one second each name their own kept data', async (t) => {
+  const reader = [
+    'run',
+    '-d',
+    '--pull=never',
+    '--volume',
+    'keep_other:/data:ro',
+    '--name',
+    'reader',
+    'busybox',
+    'sleep',
+    '600',
+  ]
+  await n3.docker(reader)
+  t.match(
+    await lab.refusal('volume restore keep_other', readFileSync(archive)),
+    'the container reader reads the volume',
+  )
+  await n3.docker(['rm', '--force', 'reader'])
+  const said = await Promise.all([1, 2, 3, 4].map(() => lab.swarmctl(`volume restore --input ${archive} keep_other`)))
+  t.equal(new Set(said).size, said.length)
+})
+
 soakTest("an archive unpacks with BusyBox's tar, and only a sparse one leaves the holes out", async (t) => {
   const files = 'find . -type f -exec cksum {} + | sort | cat -v'
   await n3.docker(['volume', 'create', 'keep_unpacked'])

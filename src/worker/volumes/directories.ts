@@ -132,7 +132,7 @@ export async function withDiskReserve<T>(
   const { bsize, bavail: before } = space
   const full = new CodedError(
     'VOLUME_DISK_FULL',
-    `not enough disk space in ${path}: ${bytesSize(before * bsize)} were free`,
+    `not enough disk space in ${path}: ${bytesSize(before * bsize)} were free, and ${bytesSize(leftBytes(space))} must stay free`,
   )
   const watch = async (): Promise<void> => {
     while (!stop.signal.aborted) {

@@ -13,8 +13,8 @@ import type { RequiredVolume } from '../../api/volumes/record.ts'
 import { CodedError } from '../../lib/errors.ts'
 import type { Random } from '../../lib/random.ts'
 import { type Clock, formatTime } from '../../lib/time/clock.ts'
-import { readArchive, writeArchive } from './archive.ts'
-import { isEmpty, syncDisk, withDiskReserve } from './directories.ts'
+import { type ArchiveFacts, readArchive, writeArchive } from './archive.ts'
+import { isEmpty, restoreReserveBytes, syncDisk, withDiskReserve } from './directories.ts'
 import { editedFolder, editedPaths, keepReplaced, writeEdits } from './edited-files.ts'
 import { writeExport } from './export-archive.ts'
 import { refuseWrongArchive, sharesNoName, stripFolders } from './extra-folder.ts'
@@ -28,7 +28,7 @@ import type { WriterPauses } from './writer-pauses.ts'
 
 export interface VolumeArchivesOptions {
   readonly catalog: Pick<VolumeCatalog, 'absence' | 'directoryOf' | 'hasData' | 'install' | 'update'>
-  readonly containers: Pick<VolumeContainers, 'isWritten' | 'requireUnwritten'>
+  readonly containers: Pick<VolumeContainers, 'isWritten' | 'requireUnused'>
   readonly freezer: Pick<VolumeFreezer, 'hook' | 'freezeLocally' | 'localCopiesIn'>
   readonly pauses: Pick<WriterPauses, 'whilePaused'>
   readonly disk: Pick<VolumeDisk, 'open' | 'withScratch'>
@@ -133,23 +133,18 @@ export class VolumeArchives {
     signal: AbortSignal,
   ): Promise<Restored> {
     const { clock, random } = this.#options
-    await this.#options.containers.requireUnwritten([name])
+    await this.#options.containers.requireUnused(name)
     return this.#options.disk.withScratch(async (scratch, disk) => {
       const files = join(scratch, 'data')
       const whole = strip > 0 ? join(scratch, 'archive') : files
       await mkdir(whole, { mode: 0o755 })
-      const { isBackup, hasDepth } = await withDiskReserve(disk.scratch, clock, signal, (sparing) =>
-        readArchive(whole, input, sparing),
-      )
+      const read = (sparing: AbortSignal): Promise<ArchiveFacts> => readArchive(whole, input, sparing)
+      const { isBackup, hasDepth } = await withDiskReserve(disk.scratch, clock, signal, read, restoreReserveBytes)
       if (strip > 0) await stripFolders(whole, strip, files)
-      const present = { name, stamp: '' }
-      const former = (await this.#options.catalog.absence(present)) ? undefined : await this.directoryOf(present)
-      if (checksFolder && (strip > 0 || !isBackup)) await refuseWrongArchive(files, former, name, strip)
-      if (former && !(await hasDepth(strip))) await copyOwnerAndMode(former, files)
-      const isOther = former !== undefined && (await sharesNoName(files, former))
       await syncDisk(files)
       const keepAs = keptName(name, 'replaced', formatTime(clock.wallMs()))
-      const install = async (): Promise<boolean> => {
+      const install = async (): Promise<string> => {
+        await this.#options.containers.requireUnused(name)
         if (isFill && (await this.#options.catalog.hasData(name)))
           throw new CodedError(
             'CONFLICT',
@@ -162,8 +157,16 @@ export class VolumeArchives {
         const branching = { branch, stamp: stamp || branch, replaces, history: '', stillAt: formatTime(clock.wallMs()) }
         return this.#options.catalog.install(name, unpacked(name, branching), files, labels, keepAs)
       }
-      const isKept = await this.#options.locks.volumes([name], () => this.#options.locks.catalog(install))
-      return { keptAs: isKept ? keepAs : '', sharesNoName: isKept && isOther }
+      // Another restore could take the former data away while these checks read it.
+      return this.#options.locks.volumes([name], async () => {
+        const present = { name, stamp: '' }
+        const former = (await this.#options.catalog.absence(present)) ? undefined : await this.directoryOf(present)
+        if (checksFolder && (strip > 0 || !isBackup)) await refuseWrongArchive(files, former, name, strip)
+        if (former && !(await hasDepth(strip))) await copyOwnerAndMode(former, files)
+        const isOther = former !== undefined && (await sharesNoName(files, former))
+        const keptAs = await this.#options.locks.catalog(install)
+        return { keptAs, sharesNoName: keptAs !== '' && isOther }
+      })
     })
   }
 
@@ -188,7 +191,7 @@ export class VolumeArchives {
         const keptAs = (await isEmpty(replaced))
           ? ''
           : keptName(isFolder(name) ? folderVolume(name.slice(1)) : name, 'replaced', formatTime(clock.wallMs()))
-        const keep = (): Promise<boolean> =>
+        const keep = (): Promise<string> =>
           this.#options.catalog.install(keptAs, firstLineage(keptAs, random.id()), replaced, {}, `${keptAs}-earlier`)
         if (keptAs) await this.#options.locks.catalog(keep)
         await paused(() => writeEdits(directory, paths, edits))

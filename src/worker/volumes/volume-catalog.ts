@@ -147,23 +147,23 @@ export class VolumeCatalog {
 
   /**
    * Makes the directory `files` the data of the volume `name`. Succeeds too if an earlier call has done so.
-   * @returns whether the volume had other data, which is now in the volume `keepAs`
+   * @returns the volume that has the former data, which is `keepAs` unless that name was taken; empty if there was none
    * @throws {CodedError} COPY_MISSING
    */
-  async install(name: string, lineage: Lineage, files: string, labels: Labels, keepAs: string): Promise<boolean> {
+  async install(name: string, lineage: Lineage, files: string, labels: Labels, keepAs: string): Promise<string> {
     const old = await this.#find(name)
     if (!existsSync(files)) {
       if (!old || (await this.#marks.stampOf(old.Mountpoint)) !== lineage.stamp)
         throw new CodedError('COPY_MISSING', 'the copy is no longer on the disk')
       await syncDisk(old.Mountpoint)
-      return false
+      return ''
     }
-    const isKept = old !== undefined && (await this.#vacate(old, keepAs))
+    const keptAs = old ? await this.#vacate(old, keepAs) : ''
     const { Mountpoint } = await this.#create(name, labels)
     await this.#marks.write(Mountpoint, lineage)
     await moveTree(files, Mountpoint)
     await syncDisk(Mountpoint)
-    return isKept
+    return keptAs
   }
 
   /** @throws {CodedError} VOLUME_MISSING; CONFLICT */
@@ -190,24 +190,22 @@ export class VolumeCatalog {
     await this.#delete(name, [404])
   }
 
-  /** Moves the volume's data into a new volume `keepAs`, and removes the old one. @returns whether the volume had data */
-  async #vacate(
-    volume: EngineVolume,
-    keepAs: string,
-    labels: Labels = { [KEPT_LABEL]: volume.Name },
-  ): Promise<boolean> {
+  /** Moves the volume's data into a new volume `keepAs`, and removes the old one. @returns the new name; empty if it had no data */
+  async #vacate(volume: EngineVolume, keepAs: string, labels: Labels = { [KEPT_LABEL]: volume.Name }): Promise<string> {
     const { Name, Mountpoint } = plain(volume)
     await this.#containers.requireUnwritten([Name])
     const hasData = !(await isEmpty(Mountpoint))
     const lineage = hasData ? await this.#marks.settle(marked(volume), this.#now()) : undefined
+    let keptAs = ''
     for (let number = 1; !(await isEmpty(Mountpoint)); number++) {
       const kept = await this.#create(number === 1 ? keepAs : `${keepAs}-${number}`, { ...volume.Labels, ...labels })
       if (!(await isEmpty(kept.Mountpoint))) continue
       if (lineage) await this.#marks.write(kept.Mountpoint, { ...lineage, stamp: this.#options.random.id() })
       await rename(Mountpoint, kept.Mountpoint)
+      keptAs ||= kept.Name
     }
     await this.#leave(volume)
-    return hasData
+    return keptAs
   }
 
   /**

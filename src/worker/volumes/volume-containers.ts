@@ -67,6 +67,17 @@ export class VolumeContainers {
       throw new CodedError('CONFLICT', `the container ${containerName(writer)} writes to the volume: stop it first`)
   }
 
+  /** For replacing the volume's directory, which a container keeps mounted. @throws {CodedError} CONFLICT if one runs, even a reader */
+  async requireUnused(name: string): Promise<void> {
+    await this.requireUnwritten([name])
+    const reader = (await this.#list([name])).find(isAlive)
+    if (reader)
+      throw new CodedError(
+        'CONFLICT',
+        `the container ${containerName(reader)} reads the volume, and would keep the old files: stop it first`,
+      )
+  }
+
   /** @throws {CodedError} CONFLICT if a running container that is no task has files of the folder mounted, even for reading */
   async requireOnlyTasks(folder: string): Promise<void> {
     const isInFolder = await folderTest([folder])

@@ -20,6 +20,7 @@ import type { Flags } from '../../line/flags.ts'
 import { PROGRAM } from '../../line/program.ts'
 import { volumePath } from './transfers.ts'
 
+const NODE_CUT = "the connection to the volume's node has ended; its log may say why"
 const GZIP_FIRST_BYTE = 0x1f
 /** The programs whose output a restore cannot unpack, and the first bytes of that output in hexadecimal. */
 const OTHER_COMPRESSORS: Readonly<Record<string, RegExp>> = {
@@ -51,7 +52,8 @@ export async function backUp(context: Context, flags: Flags, [volume = '']: read
     syncOutput(context.stdout)
   } catch (error) {
     archive.destroy()
-    throw new CliError(`the backup is not complete: ${errorMessage(error)}`)
+    const reason = errorCode(error) === 'ECONNRESET' ? NODE_CUT : errorMessage(error)
+    throw new CliError(`the backup is not complete: ${reason}`)
   }
 }
 
