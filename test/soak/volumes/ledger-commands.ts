@@ -133,9 +133,8 @@ const OF_SERVICES: readonly LedgerCommand[] = ['swarmctl', 'docker'].flatMap((pr
       run: (db, { host }) =>
         db.onlyOn(host, async () => {
           const { code, stderr } = await db.user().attempt(line(db, `scale -d ${db.service}=2`))
-          // After `up`, replicas share a volume, so the second could never start.
-          if (code !== 0 && db.storage !== 'bind') return assert.match(stderr, /only one database server runs on/)
-          assert.equal(code, 0, stderr)
+          // After `up`, replicas share a volume, so the second could never start. Otherwise a second PostgreSQL could start empty.
+          if (code !== 0) return assert.match(stderr, /only one database server runs on|is a single database server/)
           await waitsFor(db, db.service)
           await service(db, `scale -d ${db.service}=1`)
           await db.server()
