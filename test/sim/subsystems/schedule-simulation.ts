@@ -30,7 +30,7 @@ import { storingCopy } from '../../../src/manager/store/stack-record.ts'
 import { Store } from '../../../src/manager/store/store.ts'
 import type { StoreEvent, Transaction } from '../../../src/manager/store/types.ts'
 import { VOLUME_TIES } from '../../../src/manager/volumes/volume-ties.ts'
-import { aCopy } from '../../support/a-copy.ts'
+import { anOpenCopy } from '../../support/a-copy.ts'
 import { aCluster, aNode } from '../../support/objects.ts'
 import { ClusterViolation } from '../world/cluster-violation.ts'
 import { VirtualClock } from '../world/virtual-clock.ts'
@@ -224,7 +224,7 @@ class ScheduleSimulation {
       TaskTemplate: { ContainerSpec: { Image: 'job' } },
     }
     await this.#request(({ view, proposer, objectId, clock }) =>
-      proposer.propose(storingCopy(view, 'preview', aCopy(), objectId, clock.wallMs())),
+      proposer.propose(storingCopy(view, 'preview', anOpenCopy(), objectId, clock.wallMs())),
     )
     await this.#request((context) => createService(context, spec, ''))
     this.#mark('a copy has a schedule', OF_COPY)
