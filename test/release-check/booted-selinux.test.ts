@@ -60,7 +60,7 @@ cluster.test('the proxy serves HTTPS, and checks an MD5 password', async (t) => 
   const ask = (password: string): Promise<string> =>
     must(lab.clientArgv([...curl, '-u', `bob:${password}`, 'https://web.test/']))
   t.equal(await until('the route answers', () => ask('open')), 'hello\n200')
-  t.equal(await ask('wrong'), '401')
+  t.equal(await ask('wrong'), 'Unauthorized\n401')
   t.match(await machine.shell('ps -C haproxy -o label='), CONTAINER)
   await cluster.swarmctl('service rm web')
 })
