@@ -5,7 +5,7 @@ import type { RunOptions, RunResult } from '../../../lab/run.ts'
 import { waitFor } from '../../e2e/support/wait-for.ts'
 
 export const PASSWORD = 'the-password-of-the-orders'
-export const HOST = 'shop.test'
+const HOST = 'shop.test'
 const PORT = 8080
 const WAIT_MS = 240_000
 const IMAGE = 'postgres:15-alpine'
