@@ -5,7 +5,7 @@ import type { Readable, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { sparseTar } from '../../lib/encoding/plain-tar.ts'
 import { firstEntry } from '../../lib/encoding/rewrite-tar.ts'
-import { namesOwner } from '../../lib/encoding/tar-header.ts'
+import { END_OF_ARCHIVE, namesOwner } from '../../lib/encoding/tar-header.ts'
 import { CodedError, errorCode, errorMessage } from '../../lib/errors.ts'
 import { startProgram } from '../../lib/process/program.ts'
 
@@ -19,7 +19,6 @@ export interface ArchiveFacts {
 const FLAGS = ['--numeric-owner', '--acls', '--xattrs', '--xattrs-include=*', '--file=-']
 /** By default tar writes 10 KiB at a time, and every process on the way to the client pays for each piece. */
 const LARGE_RECORDS = '--record-size=256K'
-const END_OF_ARCHIVE = Buffer.alloc(1024)
 /** Room for the first entry with its extended attributes. */
 const HEAD_BYTES = 128 * 1024
 
