@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import type { LabHost } from '../../../lab/lab-host.ts'
 import type { LedgerDatabase, LedgerSite, Server, Storage } from './ledger-database.ts'
+import { POSTGRES } from './ledger-programs.ts'
 
 export interface LedgerCommand {
   readonly name: string
@@ -133,8 +134,12 @@ const OF_SERVICES: readonly LedgerCommand[] = ['swarmctl', 'docker'].flatMap((pr
       run: (db, { host }) =>
         db.onlyOn(host, async () => {
           const { code, stderr } = await db.user().attempt(line(db, `scale -d ${db.service}=2`))
-          // After `up`, replicas share a volume, so the second could never start. Otherwise a second PostgreSQL could start empty.
-          if (code !== 0) return assert.match(stderr, /only one database server runs on|is a single database server/)
+          // A second PostgreSQL could start empty on the paused node.
+          if (db.site.program === POSTGRES && stderr.includes('is a single database server'))
+            return assert.equal(code, 1)
+          // After `up`, replicas share a volume, so the second could never start.
+          if (code !== 0 && db.storage !== 'bind') return assert.match(stderr, /only one database server runs on/)
+          assert.equal(code, 0, stderr)
           await waitsFor(db, db.service)
           await service(db, `scale -d ${db.service}=1`)
           await db.server()
